@@ -19,6 +19,9 @@ use super::{
 const GETTER: &str = "is a getter, and will not be one after a restore: compute the value in a function or in `view`";
 const SUBCLASS: &str = "is a subclass of Array, and will lose its methods in a restore: list it in `classes`";
 const NAMED_KEY: &str = "is a named key of an array, and will be lost in a restore: use an object instead of the array, or give its class `save` and `load`";
+const HIDDEN_KEY: &str = "is a symbol or a hidden key, and will be lost in a restore: use an ordinary key";
+const HALF_KEY: &str =
+    "has a key with half of an emoji, which a restore will replace: call `toWellFormed()` on the key";
 /// The keys of a table can all be words of the script, and would flood the log.
 const WARNINGS_MAX: usize = 100;
 
@@ -92,13 +95,18 @@ impl<'js> Check<'_, 'js> {
     }
 
     fn map(&mut self, object: &Object<'js>) -> Result<()> {
-        for key in object.own_keys::<Atom>(Filter::new().string()) {
+        for key in object.own_keys::<Atom>(Filter::new().string().symbol()) {
             let key = key?;
             let name = key.to_value()?;
             let arguments = || (This(object.clone()), name.clone());
             if self.getter_of.call::<_, Value>(arguments())?.is_function() {
                 self.note_key(key.to_string_lossy()?, GETTER);
-            } else if self.is_enumerable.call::<_, bool>(arguments())? {
+            } else if name.is_symbol() || !self.is_enumerable.call::<_, bool>(arguments())? {
+                self.note_key(key.to_string_lossy()?, HIDDEN_KEY);
+            } else {
+                if str::from_utf8(key.to_js_string()?.to_cstring()?.as_bytes()).is_err() {
+                    self.note(HALF_KEY);
+                }
                 self.child(Step::Key(key.to_string_lossy()?), &object.get(key)?)?;
             }
         }

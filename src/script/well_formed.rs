@@ -10,3 +10,12 @@ pub(super) fn well_formed(wtf8: &[u8]) -> Cow<'_, str> {
         Cow::Borrowed,
     )
 }
+
+/// Returns the UTF-16 unit for which each U+FFFD of [`well_formed`] stands.
+pub(super) fn replaced_units(wtf8: &[u8]) -> impl Iterator<Item = u16> {
+    wtf8.windows(3).filter_map(|bytes| match *bytes {
+        [0xed, high @ 0xa0..=0xbf, low] => Some(0xd000 | u16::from(high & 0x3f) << 6 | u16::from(low & 0x3f)),
+        [0xef, 0xbf, 0xbd] => Some(0xfffd),
+        _ => None,
+    })
+}

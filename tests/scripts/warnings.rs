@@ -104,12 +104,15 @@ async fn dev_names_each_field_that_a_restore_would_change_once() {
     let names = "// grid, seats, gold, score, rank\n";
     let faulty = "const named = () => Object.assign([], { gold: 1 }); state.grid = [[], named(), named()];
         state.seats = { zq1: { get score() { return 1 } }, zq2: { get score() { return 1 }, get rank() { return 1 } } };
-        state.rank = new Set([named()]); state.best = NaN; state.twice = state.seats; room.save()";
+        state.rank = new Set([named()]); state.best = NaN; state.twice = state.seats;
+        state.gold = { [Symbol('mark')]: 1 }; state.score = { '\\ud83e': 1 }; room.save()";
     let expected = [
         "state.grid[1].gold is a named key",
         "state.seats.zq1.score is a getter",
         "state.seats.zq2.rank is a getter",
         "state.rank.values[0].gold is a named key",
+        "state.gold.mark is a symbol or a hidden key",
+        "state.score has a key with half of an emoji",
     ];
     let script = format!("{names}{PROBE}");
     for (cluster, expected) in [(dev_with(&script).await, &expected[..]), (in_memory(&script, "").await, &[])] {

@@ -5,7 +5,7 @@
 /**
  * @typedef {object} Script See table.js.
  * @property {Map<string, Data>} entries
- * @property {Map<string, unknown>} named
+ * @property {{ find(name: string, note: string | undefined, field: () => string): unknown }} named
  */
 
 /** @type {Data} The JSON has `null` for these, or 0. */
@@ -119,7 +119,11 @@ class Revival {
     } else if (form === "BigInt") {
       if (typeof data === "string") parent[key] = BigInt(data)
     } else if (form === "constant") {
-      if (typeof data === "string" && this.script) parent[key] = this.script.named.get(data) ?? this.missConstant(data, place, key)
+      if (typeof data !== "string" || !this.script) return
+      parent[key] = this.script.named.find(data, name, () => this.path(place, key)) ?? this.missConstant(data, place, key)
+    } else if (form === "halves") {
+      const units = name.split(" ").values()
+      if (typeof data === "string") parent[key] = data.replaceAll("\ufffd", () => String.fromCharCode(Number(units.next().value ?? 0xfffd)))
     } else if (form === "counters" || form === "deep") {
       if (form === "counters") this.counters = data
       delete parent[key]

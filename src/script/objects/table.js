@@ -1,5 +1,7 @@
 // Reads the script's `classes`, `constants` and `counters`. See table.rs.
 
+import { Constants, hasIdentity } from "roomraft:constants"
+
 /** @typedef {Record<string, any>} Data */
 /**
  * @typedef {object} Entry
@@ -21,7 +23,7 @@ export function newTable({ classes, constants, counters }) {
   const entries = new Map(Object.entries(classes).map(([name, given]) => [name, listedClass(name, given)]))
   const Classes = Object.fromEntries([...entries].map(([name, { Class }]) => [name, Class]))
   const counting = new Map(Object.entries(withClasses("counters", counters, Classes)).map(([name, owner]) => [name, counterOf(name, owner)]))
-  const { names, named } = namedParts(withClasses("constants", constants, Classes), Object.values(counters))
+  const named = new Constants(withClasses("constants", constants, Classes), Object.values(counters))
   /** @type {Map<unknown, Entry> | undefined} */
   let byPrototype
 
@@ -30,9 +32,11 @@ export function newTable({ classes, constants, counters }) {
     named,
     /** @param {unknown} prototype */
     classOf: (prototype) => (byPrototype ??= new Map([...builtIn(), ...entries.values()].map((entry) => [entry.Class.prototype, entry]))).get(prototype),
-    constants: () => [...names.keys()],
+    constants: () => [...named.names.keys()],
     /** @param {unknown} value */
-    constantName: (value) => names.get(value),
+    constantName: (value) => named.names.get(value),
+    /** @param {unknown} value */
+    savedConstant: (value) => named.saved(value),
     /** Only the changed numbers, so that a release can change the others. */
     changedCounters() {
       /** @type {Data | undefined} */
@@ -138,42 +142,9 @@ function counterOf(name, owner) {
   return { owner, initial }
 }
 
-/**
- * Names each part of the constants by its shortest path. It freezes them, since a restore would undo a change.
- * @param {Data} constants @param {unknown[]} counters
- */
-function namedParts(constants, counters) {
-  /** @type {Map<any, string>} */
-  const names = new Map()
-  /** @type {Map<string, unknown>} With all paths, since another release may have saved another one. */
-  const named = new Map()
-  const add = (/** @type {string} */ name, /** @type {unknown} */ part) => {
-    if (!hasIdentity(part)) return
-    while (named.has(name)) name += "'"
-    named.set(name, part)
-    if (!names.has(part)) names.set(part, name)
-  }
-  for (const [name, value] of Object.entries(constants)) add(name, value)
-  for (const [value, name] of names) {
-    if (typeof value !== "object" || ArrayBuffer.isView(value) || value instanceof RegExp) continue
-    for (const [key, part] of Object.entries(value)) add(`${name}.${key}`, part)
-    if (value instanceof Map || value instanceof Set) {
-      let index = 0
-      for (const [key, part] of value.entries()) add(`${name}.${hasIdentity(key) ? index++ : key}`, part)
-    }
-    if (!counters.includes(value)) Object.freeze(value)
-  }
-  return { names, named }
-}
-
 /** @param {any} object @returns {any[]} */
 function chainOf(object) {
   return object === null ? [] : [object, ...chainOf(Object.getPrototypeOf(object))]
-}
-
-/** @param {unknown} value */
-function hasIdentity(value) {
-  return Object(value) === value || typeof value === "symbol"
 }
 
 /** @param {unknown} value */

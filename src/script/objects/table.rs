@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, rc::Rc};
 
-use rquickjs::{Atom, Ctx, FromJs, Function, Object, Result, Value, function::IntoArgs};
+use rquickjs::{Atom, Ctx, FromJs, Function, Object, Result, Value, convert::List, function::IntoArgs};
 
 use super::address::{Address, AddressSet};
 
@@ -88,6 +88,11 @@ pub(in crate::script) fn constants(js: &Ctx<'_>) -> Result<AddressSet> {
 
 pub(in crate::script) fn constant_name<'js>(value: &Value<'js>) -> Result<Option<Value<'js>>> {
     ask(value.ctx(), "constantName", (value.clone(),))
+}
+
+/// Returns what stands for a constant in a snapshot, and the kind of its note.
+pub(in crate::script) fn saved_constant<'js>(value: &Value<'js>) -> Result<Option<(Value<'js>, String)>> {
+    Ok(ask(value.ctx(), "savedConstant", (value.clone(),))?.map(|List(saved)| saved))
 }
 
 pub(in crate::script) fn changed_counters<'js>(js: &Ctx<'js>) -> Result<Option<Value<'js>>> {

@@ -4,6 +4,8 @@
 
 pub(super) mod state;
 
+use std::borrow::Cow;
+
 use rquickjs::{Array, Atom, Coerced, Ctx, Object, Value};
 
 use super::{
@@ -59,7 +61,7 @@ struct Walk<'a, 'js, S> {
 impl<'a, 'js, S: Sink> Walk<'a, 'js, S> {
     fn new(js: &'a Ctx<'js>, names: &'a Names, audience: Audience, sink: &'a mut S) -> Result<Self, Fault> {
         Ok(Self {
-            output: Output { js, sink, audience, values: 0, text_bytes: 0 },
+            output: Output { js, sink, audience, values: 0, text_bytes: 0, has_replaced: false },
             keys: Keys::new(names),
             object_prototype: Object::new(js.clone()).or_fault(js)?.get_prototype(),
             classes: Classes::default(),
@@ -171,6 +173,8 @@ struct Output<'a, 'js, S> {
     audience: Audience,
     values: usize,
     text_bytes: usize,
+    /// Set when a string has lost half of a surrogate pair.
+    has_replaced: bool,
 }
 
 impl<'js, S: Sink> Output<'_, 'js, S> {
@@ -211,7 +215,9 @@ impl<'js, S: Sink> Output<'_, 'js, S> {
             let Some(string) = value.as_string() else { return self.not_json(value) };
             let string = caught(self.js, string.clone().to_cstring())?;
             self.count(string.len(), 0)?;
-            self.sink.text(&well_formed(string.as_bytes()));
+            let text = well_formed(string.as_bytes());
+            self.has_replaced = matches!(text, Cow::Owned(_));
+            self.sink.text(&text);
         }
         Ok(())
     }

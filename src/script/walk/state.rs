@@ -17,6 +17,7 @@ use crate::{
             notes::{Notes, Reference},
             table::{self, Class, Form},
         },
+        well_formed::replaced_units,
     },
     util::sink::{Container, Key, Sink},
 };
@@ -177,7 +178,12 @@ impl<'js, S: Sink> Saver<'_, 'js, S> {
         for index in 0..length {
             let value: Value = caught(self.walk.output.js, array.get(index as usize))?;
             let written = if is_json_scalar(&value) {
-                self.walk.output.scalar(&value)
+                let written = self.walk.output.scalar(&value);
+                if self.walk.output.has_replaced {
+                    written.and(self.halves(&value, own, &Key::Index(index)))
+                } else {
+                    written
+                }
             } else if value.is_undefined() {
                 self.undefined_item(array, own, index)
             } else {
@@ -209,6 +215,10 @@ impl<'js, S: Sink> Saver<'_, 'js, S> {
             self.walk.output.sink.key(key);
             if is_json_scalar(&value) {
                 self.walk.output.scalar(&value).map_err(|failure| failure.under(key))?;
+                if self.walk.output.has_replaced {
+                    let key = key.clone();
+                    self.halves(&value, own, &key)?;
+                }
             } else {
                 // Its own keys may replace this one in the cache.
                 let key = key.clone();
@@ -304,12 +314,25 @@ impl<'js, S: Sink> Saver<'_, 'js, S> {
 
     #[inline(never)]
     fn constant(&mut self, value: &Value<'js>, parent: usize, key: &Key) -> Walked {
-        let Some(name) = caught(self.walk.output.js, table::constant_name(value))? else {
+        let Some((name, kind)) = caught(self.walk.output.js, table::saved_constant(value))? else {
             return self.walk.output.scalar(value);
         };
         self.notes.are_needed = true;
-        self.note(parent, key, "constant");
+        self.note(parent, key, &kind);
         self.walk.output.scalar(&name)
+    }
+
+    /// Notes the halves of surrogate pairs that the JSON of a string lacks.
+    #[cold]
+    fn halves(&mut self, value: &Value<'js>, parent: usize, key: &Key) -> Walked {
+        self.walk.output.has_replaced = false;
+        let Some(string) = value.as_string() else { return Ok(()) };
+        let string = caught(self.walk.output.js, string.clone().to_cstring())?;
+        let units: Vec<String> = replaced_units(string.as_bytes()).map(|unit| unit.to_string()).collect();
+        if !units.is_empty() {
+            self.note(parent, key, &format!("halves {}", units.join(" ")));
+        }
+        Ok(())
     }
 
     #[cold]

@@ -22,7 +22,7 @@ const TABLE = { "sword.0": { damage: 5 }, sword: [{ damage: 1 }], moves: new Map
 const CONSTANTS = [TABLE, TABLE["sword.0"], TABLE.sword[0], TABLE.moves.get("chase"), TABLE.empty, Hero]
 
 const KEYS = ["x", "hp", "0", "1", "7", "-1", "", "__proto__", "shadowed", "keys", "values", "$deep", "$counters", "4294967295"]
-const SCALARS = [null, undefined, undefined, true, 0, -0, NaN, Infinity, -Infinity, 1.5, "", "NaN", "TABLE", "12"]
+const SCALARS = [null, undefined, undefined, true, 0, -0, NaN, Infinity, -Infinity, 1.5, "", "NaN", "TABLE", "\udd8a\ufffd🦊\ud83e"]
 
 /** The objects that a new value may refer to. */
 let known = []
@@ -81,6 +81,7 @@ function text(state) {
   const numbers = new Map([[state, 0]])
   const name = (part) => {
     if (CONSTANTS.includes(part)) return `constant ${CONSTANTS.indexOf(part)}`
+    if (typeof part === "string") return JSON.stringify(part)
     if (Object(part) !== part) return `${typeof part} ${Object.is(part, -0) ? "-0" : part}`
     if (!numbers.has(part)) numbers.set(part, numbers.size)
     return numbers.get(part)

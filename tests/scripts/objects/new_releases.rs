@@ -94,6 +94,28 @@ async fn constants_have_the_new_values_and_counters_go_on() {
 }
 
 #[tokio::test]
+async fn constant_stays_itself_when_a_release_changes_its_alias() {
+    let release = |start: &str, fist: u32| {
+        let module = format!(
+            "const ITEMS = {{ arms: {{ fist: {{ hit: {{ damage: {fist} }} }}, sword: {{ hit: {{ damage: 5 }} }} }} }}
+            const START = ITEMS.arms.{start}"
+        );
+        script(&module, "constants: { ITEMS, START }")
+    };
+    let mut cluster = lasting_node(&release("fist", 1)).await;
+    let ada = join(&cluster, "club").await;
+    ada.run("state.weapon = ITEMS.arms.fist; state.hit = state.weapon.hit").await;
+    let is_fist = "[state.weapon === ITEMS.arms.fist, state.hit === ITEMS.arms.fist.hit]";
+    for (day, start, fist) in [(1, "fist", 2), (2, "sword", 2), (3, "fist", 3)] {
+        update(&mut cluster, 0, &release(start, fist), NAMED, day).await;
+        assert_eq!(ada.run(is_fist).await, json!([true, true]), "day {day}");
+    }
+    update(&mut cluster, 0, &release("sword", 4), NAMED, 4).await;
+    ada.run("0").await;
+    logged(cluster.any(), "state.weapon was START and ITEMS.arms.fist, which now differ").await;
+}
+
+#[tokio::test]
 async fn a_release_that_lacks_a_name_parks_the_room_until_one_has_it() {
     let module = "class Hero {}; class Knight {}; const chase = () => {}";
     let mut cluster = lasting_node(&script(module, "classes: { Hero }, constants: { chase }")).await;
