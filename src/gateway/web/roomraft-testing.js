@@ -75,7 +75,19 @@ var Revival = class {
       return;
     }
     let [form, name] = this.kinds[mark];
-    form in SCALARS ? data === (form === "-0" ? 0 : null) && (parent[key] = SCALARS[form]) : form === "hole" ? data === null && delete parent[key] : form === "BigInt" ? typeof data == "string" && (parent[key] = BigInt(data)) : form === "constant" ? typeof data == "string" && this.script && (parent[key] = this.script.named.get(data) ?? this.missConstant(data, place, key)) : form === "counters" || form === "deep" ? (form === "counters" && (this.counters = data), delete parent[key]) : isObject(data) && form !== "instance" && form !== "bare" && this.made.set(data, parent[key] = this.build(form, name, data));
+    if (form in SCALARS)
+      data === (form === "-0" ? 0 : null) && (parent[key] = SCALARS[form]);
+    else if (form === "hole")
+      data === null && delete parent[key];
+    else if (form === "BigInt")
+      typeof data == "string" && (parent[key] = BigInt(data));
+    else if (form === "constant") {
+      if (typeof data != "string" || !this.script) return;
+      parent[key] = this.script.named.find(data, name, () => this.path(place, key)) ?? this.missConstant(data, place, key);
+    } else if (form === "halves") {
+      let units = name.split(" ").values();
+      typeof data == "string" && (parent[key] = data.replaceAll("\uFFFD", () => String.fromCharCode(Number(units.next().value ?? 65533))));
+    } else form === "counters" || form === "deep" ? (form === "counters" && (this.counters = data), delete parent[key]) : isObject(data) && form !== "instance" && form !== "bare" && this.made.set(data, parent[key] = this.build(form, name, data));
   }
   /** @param {string} form @param {string} name @param {any} data */
   build(form, name, data) {
