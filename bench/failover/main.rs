@@ -17,7 +17,7 @@
 //! cargo bench --profile release --bench failover -- players --kills 5 --rooms 90 --json
 //! cargo bench --profile release --bench failover -- many --many-rooms 20000
 //! ```
-//! `ROOMRAFT_PEER` names a baseline `roomraft` binary, such as the last release, and `ROOMRAFT_PEER_ARENA` names its
+//! `BENCH_PEER` names a baseline `roomraft` binary, such as the last release, and `BENCH_PEER_ARENA` names its
 //! `arena` example. The baseline runs in alternate turns, without fast failover. `redis` and `fleet` need
 //! `redis-server`, and `power` needs `ip` and user namespaces. The benchmark fails if a room or its state is lost, or a
 //! player does not reconnect.

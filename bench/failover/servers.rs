@@ -45,14 +45,14 @@ impl Servers {
 impl Build {
     /// Returns this build's `roomraft` binary, followed by the baseline binary if one is configured.
     pub fn nodes() -> Vec<Self> {
-        Self::both(env!("CARGO_BIN_EXE_roomraft").into(), "ROOMRAFT_PEER", false)
+        Self::both(env!("CARGO_BIN_EXE_roomraft").into(), "BENCH_PEER", false)
     }
 
     /// Returns this build's `arena` example, followed by the baseline's example if one is configured.
     pub fn arenas() -> Vec<Self> {
         let ours = Path::new(env!("CARGO_BIN_EXE_roomraft")).with_file_name("examples").join("arena");
         assert!(ours.exists(), "{} is missing: build the example with the same profile", ours.display());
-        Self::both(ours, "ROOMRAFT_PEER_ARENA", true)
+        Self::both(ours, "BENCH_PEER_ARENA", true)
     }
 
     fn both(ours: PathBuf, variable: &str, is_game: bool) -> Vec<Self> {

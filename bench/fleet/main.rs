@@ -11,9 +11,9 @@
 //! ```sh
 //! cargo bench --bench fleet -- redis --quick
 //! cargo bench --bench fleet -- raft --servers 20 --turns 1
-//! ROOMRAFT_PEER=path/to/another/roomraft cargo bench --bench fleet -- --json
+//! BENCH_PEER=path/to/another/roomraft cargo bench --bench fleet -- --json
 //! ```
-//! `ROOMRAFT_PEER` names a baseline binary for `redis` and `raft`, such as an optimised build of the last release. The
+//! `BENCH_PEER` names a baseline binary for `redis` and `raft`, such as an optimised build of the last release. The
 //! benchmark needs `redis-server`. `thousand` and `cluster` also need `ulimit -n 8192`.
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
@@ -45,7 +45,7 @@ fn main() -> ExitCode {
 fn measure(options: &Options) -> Vec<Figure> {
     let (runtime, mut figures) = (bench_support::runtime(), Vec::new());
     let (turns, seconds) = (options.number("--turns", 1, 3), options.number("--seconds", 4, 12));
-    let peer = std::env::var_os("ROOMRAFT_PEER").map(PathBuf::from);
+    let peer = std::env::var_os("BENCH_PEER").map(PathBuf::from);
     let sizes = |part: &str, usual: &[usize]| match options.number("--servers", 0, 0) {
         _ if !options.wants(part) => Vec::new(),
         0 => usual.to_vec(),

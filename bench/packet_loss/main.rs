@@ -3,7 +3,7 @@
 //! This program is the game server. `run.sh` puts it and `players.mjs` into two network namespaces, which `line.c`
 //! connects with delay and loss. It needs Linux, root, `ip`, a C compiler, and Node with `ws`.
 //!
-//! Options: `--seconds N`, `--quick`, `--json`. `ROOMRAFT_PEER_GAME` names another build of this game, which is then
+//! Options: `--seconds N`, `--quick`, `--json`. `BENCH_PEER_GAME` names another build of this game, which is then
 //! measured instead, with its own client.
 
 use std::{collections::BTreeMap, env, error::Error, process::Command};
@@ -41,8 +41,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     if env::args().any(|argument| argument == "--gateway") {
         return Ok(Game::from_args().room::<Race>("race").run()?);
     }
-    let game = env::var_os("ROOMRAFT_PEER_GAME").unwrap_or(env::current_exe()?.into());
+    let game = env::var_os("BENCH_PEER_GAME").unwrap_or(env::current_exe()?.into());
     let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/bench/packet_loss/run.sh"));
-    let status = script.arg(game).args(env::args().skip(1)).env_remove("ROOMRAFT_PEER_GAME").status()?;
+    let status = script.arg(game).args(env::args().skip(1)).env_remove("BENCH_PEER_GAME").status()?;
     if status.success() { Ok(()) } else { Err(format!("run.sh has failed: {status}").into()) }
 }

@@ -25,7 +25,7 @@
 //! cargo bench --bench rooms -- large --rooms 20 --turns 5 --seconds 10
 //! cargo bench --bench rooms -- sync
 //! ```
-//! `ROOMRAFT_PEER` names another build of this benchmark, whose nodes then take the place of Colyseus in those rows.
+//! `BENCH_PEER` names another build of this benchmark, whose nodes then take the place of Colyseus in those rows.
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 

@@ -53,7 +53,7 @@ enum Rules {
 pub fn measure(options: &Options, is_wanted: impl Fn(&str) -> bool) -> Vec<Figure> {
     let (turns, seconds) = (options.number("--turns", 1, 5), options.number("--seconds", 3, 10));
     let time = Duration::from_secs(seconds as u64);
-    let (own, peer) = (env::current_exe().expect("this program"), env::var_os("ROOMRAFT_PEER"));
+    let (own, peer) = (env::current_exe().expect("this program"), env::var_os("BENCH_PEER"));
     script::install(&PACKAGES);
     let mut figures = Vec::new();
     for row in ROWS.into_iter().filter(|row| is_wanted(row.name)) {

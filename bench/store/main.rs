@@ -14,7 +14,7 @@
 //! cargo bench --bench store -- large --rooms 100000                  # needs 30 GB in TMPDIR
 //! cargo bench --bench store -- large --rooms 1000000 --bytes 500     # needs 16 GB of memory
 //! ```
-//! `ROOMRAFT_PEER_GAME` names a baseline: `game.rs`, built as an example of another release. `ROOMRAFT_GAME` replaces
+//! `BENCH_PEER_GAME` names a baseline: `game.rs`, built as an example of another release. `BENCH_GAME` replaces
 //! this build's game in the same way; the benchmark itself may then be unoptimised.
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
@@ -102,8 +102,8 @@ async fn measure(options: &Options) -> Vec<Figure> {
     let stored =
         Stored { rooms: options.number("--rooms", 1_000, 10_000), bytes: options.number("--bytes", 50_000, 50_000) };
     let duration = Duration::from_secs(options.number("--seconds", 1, 3) as u64);
-    let own = env::var_os("ROOMRAFT_GAME").map_or_else(|| env::current_exe().expect("this program"), PathBuf::from);
-    let games: Vec<_> = [own].into_iter().chain(env::var_os("ROOMRAFT_PEER_GAME").map(PathBuf::from)).collect();
+    let own = env::var_os("BENCH_GAME").map_or_else(|| env::current_exe().expect("this program"), PathBuf::from);
+    let games: Vec<_> = [own].into_iter().chain(env::var_os("BENCH_PEER_GAME").map(PathBuf::from)).collect();
     let [mut ours, mut peer, mut etcd] = <[Rows; 3]>::default();
     for _ in 0..options.number("--turns", 1, 1) {
         for (game, rows) in games.iter().zip([&mut ours, &mut peer]) {

@@ -11,7 +11,7 @@ use std::{
 use serde_json::Value;
 
 /// Environment variable that holds a child's role as JSON.
-const VARIABLE: &str = "ROOMRAFT_BENCH_CHILD";
+const VARIABLE: &str = "BENCH_CHILD";
 
 /// Clock ticks per second in `/proc` CPU times (`USER_HZ`).
 const TICKS: f64 = 100.0;

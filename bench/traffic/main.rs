@@ -16,7 +16,7 @@
 //! cargo bench --bench traffic -- bun --row 6
 //! cargo bench --bench traffic -- relayed --players 600 --seats 20
 //! ```
-//! `ROOMRAFT_PEER` adds another `roomraft` binary, such as the last release. The benchmark needs `taskset`, Node with
+//! `BENCH_PEER` adds another `roomraft` binary, such as the last release. The benchmark needs `taskset`, Node with
 //! Debian's `node-ws`, and npm, which installs Bun into the target directory.
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
@@ -61,5 +61,5 @@ fn main() -> ExitCode {
 }
 
 fn peer() -> Option<PathBuf> {
-    std::env::var_os("ROOMRAFT_PEER").map(PathBuf::from)
+    std::env::var_os("BENCH_PEER").map(PathBuf::from)
 }

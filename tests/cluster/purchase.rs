@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use test_support::{ports::free_address, wait::until};
 
 /// Environment variable that configures a child: `name|data directory|peer address|gateway port|peers|secret`.
-const ORDERS: &str = "ROOMRAFT_TEST_SHOP";
+const ORDERS: &str = "TEST_SHOP";
 
 /// Saves each purchase before confirming it.
 #[derive(Default)]

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Environment variable that holds the [`Settings`] as JSON.
-pub const SETTINGS: &str = "ROOMRAFT_TEST_HISTORY_NODE";
+pub const SETTINGS: &str = "TEST_HISTORY_NODE";
 /// A timeout longer than any test run, so that no reservation or lease expires.
 pub const LONG: Duration = Duration::from_mins(5);
 

@@ -5,7 +5,7 @@
 use std::{env, process::Command};
 
 /// The variable which tells a program that it has a network of its own.
-pub const INSIDE: &str = "ROOMRAFT_TEST_IN_NAMESPACE";
+pub const INSIDE: &str = "TEST_IN_NAMESPACE";
 
 /// Returns a command that runs this program in new namespaces, with [`INSIDE`] set. All its processes end with it.
 pub fn this_program_inside() -> Command {

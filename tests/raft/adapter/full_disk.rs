@@ -20,8 +20,8 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 use serde_json::json;
 use test_support::command::number_variable;
 
-const FOLDER: &str = "ROOMRAFT_TEST_FULL_DISK_FOLDER";
-const FILE_BYTES_MAX: &str = "ROOMRAFT_TEST_FULL_DISK_BYTES";
+const FOLDER: &str = "TEST_FULL_DISK_FOLDER";
+const FILE_BYTES_MAX: &str = "TEST_FULL_DISK_BYTES";
 const HELD: Duration = Duration::from_mins(30);
 
 fn handle(folder: &Path) -> RaftAdapter {

@@ -16,9 +16,9 @@ use roomraft::{
 };
 use test_support::ports::free_address;
 
-const FOLDER: &str = "ROOMRAFT_TEST_NODE_FOLDER";
-const ADDRESSES: &str = "ROOMRAFT_TEST_NODE_ADDRESSES";
-const NUMBER: &str = "ROOMRAFT_TEST_NODE_NUMBER";
+const FOLDER: &str = "TEST_NODE_FOLDER";
+const ADDRESSES: &str = "TEST_NODE_ADDRESSES";
+const NUMBER: &str = "TEST_NODE_NUMBER";
 const HELD: Duration = Duration::from_mins(30);
 
 /// The child process to be killed. Runs commands from stdin.

@@ -11,7 +11,7 @@ use openraft::{RaftLogReader, storage::RaftLogStorage};
 use super::helpers::{check_rooms, commit, entry, image, log_id, open, run, save_snapshot, start};
 use crate::files::copy;
 
-const FOLDER: &str = "ROOMRAFT_TEST_CRASH_FOLDER";
+const FOLDER: &str = "TEST_CRASH_FOLDER";
 
 /// The child process to be killed. Writes entries and prints each acknowledged index.
 #[tokio::test]

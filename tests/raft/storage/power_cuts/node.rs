@@ -23,7 +23,7 @@ use super::{
 };
 
 /// Environment variable that passes the recording directory to the child process.
-pub(crate) const FOLDER: &str = "ROOMRAFT_TEST_POWER_CUT_NODE";
+pub(crate) const FOLDER: &str = "TEST_POWER_CUT_NODE";
 const LOCKS: usize = 300;
 const HELD: Duration = Duration::from_hours(1);
 /// Generous startup timeout that allows for a loaded machine.

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// Environment variable that passes the recording directory to the child process.
-pub(crate) const FOLDER: &str = "ROOMRAFT_TEST_POWER_CUT_FOLDER";
+pub(crate) const FOLDER: &str = "TEST_POWER_CUT_FOLDER";
 /// Name of the data directory on the recorded disk.
 pub(crate) const DATA: &str = "data";
 
