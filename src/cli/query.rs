@@ -2,18 +2,19 @@
 
 use std::{
     path::{Path, PathBuf},
+    sync::OnceLock,
     time::Duration,
 };
 
 use clap::Args;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
+use ureq::http::StatusCode;
 
-use super::{Failure, output};
+use super::Failure;
 use crate::{
     model::RoomId,
-    node::config::{host_port, is_from_command_line, ops_token, secret},
-    quic::ClusterSecret,
+    node::config::{ConfigError, host_port, is_from_command_line, ops_token, secret},
 };
 
 /// The timeout of a query.
@@ -32,13 +33,29 @@ pub(crate) struct Query {
     /// Print JSON instead of a table
     #[arg(long)]
     pub(crate) json: bool,
+    /// File with the cluster secret; alternatively, set `ROOMRAFT_SECRET` to the secret or `ROOMRAFT_OPS_TOKEN` to the
+    /// token
+    #[arg(long, env = "ROOMRAFT_SECRET_FILE", value_name = "FILE")]
+    secret_file: Option<PathBuf>,
+    /// Derived once, since that takes 64 MiB, and the file may be a pipe.
+    #[arg(skip)]
+    token: OnceLock<String>,
 }
 
 impl Query {
-    /// Sends a GET request and returns the answer as JSON.
+    /// Sends a GET request and returns the answer as JSON. The token is only read if the node asks for it.
     pub(crate) fn ask(&self, path: &str) -> Result<Value, Failure> {
         let address = self.address()?;
-        ask(&address, path).map_err(|problem| {
+        let request = || agent(QUERY_TIMEOUT).get(format!("http://{address}{path}"));
+        let has_status = |response: &Response, status| response.as_ref().is_ok_and(|answer| answer.status() == status);
+        let mut response = request().call();
+        if has_status(&response, StatusCode::UNAUTHORIZED) {
+            response = request().header("authorization", self.authorization()?).call();
+        }
+        if has_status(&response, StatusCode::UNAUTHORIZED) || has_status(&response, StatusCode::FORBIDDEN) {
+            return read(response).map_err(|problem| Failure::Fault(format!("{address} refuses to answer: {problem}")));
+        }
+        read(response).map_err(|problem| {
             Failure::Fault(format!(
                 "no answer from the node at {address} ({problem}): is it running, and --ops its address?"
             ))
@@ -62,6 +79,11 @@ impl Query {
         )))
     }
 
+    fn authorization(&self) -> Result<String, Failure> {
+        let token = self.token.get().cloned().map_or_else(|| operators_token(self.secret_file.as_deref()), Ok)?;
+        Ok(format!("Bearer {}", self.token.get_or_init(|| token)))
+    }
+
     fn address(&self) -> Result<String, Failure> {
         host_port("ops", &self.ops).map_err(|error| Failure::Configuration(error.to_string()))
     }
@@ -75,10 +97,6 @@ type Response = Result<ureq::http::Response<ureq::Body>, ureq::Error>;
 pub(crate) struct ChangeRequest {
     #[command(flatten)]
     pub(crate) query: Query,
-    /// File with the cluster secret; alternatively, set `ROOMRAFT_SECRET` to the secret or `ROOMRAFT_OPS_TOKEN` to the
-    /// token
-    #[arg(long, env = "ROOMRAFT_SECRET_FILE", value_name = "FILE")]
-    secret_file: Option<PathBuf>,
 }
 
 impl ChangeRequest {
@@ -133,9 +151,8 @@ impl ChangeRequest {
         read: impl FnOnce(Response) -> Result<T, String>,
     ) -> Result<T, Failure> {
         let address = self.query.address()?;
-        let token = operators_token(self.secret_file.as_deref())?;
         let request = agent(CHANGE_TIMEOUT).post(format!("http://{address}{path}"));
-        let request = request.header("authorization", format!("Bearer {token}"));
+        let request = request.header("authorization", self.query.authorization()?);
         let response = match body {
             // Wait until the node accepts the token, or its refusal of a large body would look like a broken connection.
             Some(body) => request.content_type("application/json").header("expect", "100-continue").send(body),
@@ -148,18 +165,15 @@ impl ChangeRequest {
 /// Returns the operator token. If `--secret-file` is given, derives the token from that file. Otherwise reads
 /// `ROOMRAFT_OPS_TOKEN`. As a last resort, derives the token from the secret configured in the environment.
 pub(super) fn operators_token(secret_file: Option<&Path>) -> Result<String, Failure> {
+    let unusable = |error: ConfigError| Failure::Configuration(error.to_string());
     if !is_from_command_line(secret_file)
-        && let Some(token) = ops_token()
+        && let Some(token) = ops_token().map_err(unusable)?
     {
         return Ok(token);
     }
-    let secret = secret(secret_file).map_err(|error| Failure::Configuration(error.to_string()))?;
-    if let Some(flaw) = secret.as_ref().and_then(ClusterSecret::flaw) {
-        output::error(&format!("warning: {flaw}: the token may only fit nodes that were given exactly this text"));
-    }
-    secret.map(|secret| secret.ops_token()).ok_or_else(|| {
+    secret(secret_file).map_err(unusable)?.map(|secret| secret.ops_token()).ok_or_else(|| {
         let fix = "give --secret-file the file of the cluster secret, or set ROOMRAFT_SECRET or ROOMRAFT_OPS_TOKEN";
-        Failure::Configuration(format!("changes need the operators' token: {fix}"))
+        Failure::Configuration(format!("this needs the operators' token: {fix}"))
     })
 }
 

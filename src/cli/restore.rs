@@ -11,7 +11,7 @@ use super::{
     backup::{Source, check, described, is_stream},
     output,
 };
-use crate::{clock::Clock, node::config::SettingFlaw, raft::restore};
+use crate::{clock::Clock, node::config::stray_text, raft::restore};
 
 /// Restore a backup into an empty data directory, from which the first node of a new cluster starts
 #[derive(Debug, Args)]
@@ -34,8 +34,8 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let (backup, folder) = match arguments.data_dir.as_ref().filter(|_| !arguments.check) {
         None => (check(&arguments.input)?, None),
         Some(folder) => {
-            if let Some(flaw) = SettingFlaw::of("data-dir", &folder.to_string_lossy()).filter(|flaw| flaw.is_certain) {
-                return Err(Failure::Configuration(format!("{flaw}: give nothing but the path")));
+            if let Some(problem) = stray_text("data-dir", &folder.to_string_lossy()) {
+                return Err(Failure::Configuration(format!("--data-dir {problem}: give nothing but the path")));
             }
             let input = arguments.input.as_path();
             let copy = is_stream(input).then(|| Source::open(input)?.spool(NamedTempFile::new)).transpose()?;

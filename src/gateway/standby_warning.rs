@@ -17,7 +17,7 @@ pub(super) async fn warn_of_no_standby(manager: DistributedRoomManager) {
         }
     }
     tracing::warn!(
-        "this server has no standby, so after a crash its rooms return to their last snapshots: give all servers the \
-         same --secret-file, or call `ServerBuilder::relay`"
+        "this server has no standby, so after a crash its rooms return to their last snapshots: call \
+         `ServerBuilder::relay`"
     );
 }

@@ -141,7 +141,7 @@ async fn refresh_keys(url: String, current: Current) -> bool {
 
 async fn download_keys(url: String, current: Current) -> Result<(), DownloadError> {
     let body = download(url).await?;
-    let new = current.borrow().with_public_keys(&body).map_err(|error| DownloadError::Unusable(error.to_string()))?;
+    let new = current.borrow().with_key(&body).map_err(|error| DownloadError::Unusable(error.to_string()))?;
     replace(&current, new);
     tracing::debug!("downloaded the login keys");
     Ok(())

@@ -40,7 +40,7 @@ pub(super) fn check(server: &Server, profile_type: &RoomType, spec: Option<&Room
     let answers =
         |spec: &RoomSpec| matches!(&spec.kind, BuiltIn::Script(own) if own.script.outline().has(Hook::OnRemoteRequest));
     if !server.requires_login() {
-        Err("the setting profile needs logins: add --guests or --jwt-key".to_owned())
+        Err("the setting profile needs logins: add --guests, --jwt-key or --jwt-secret-file".to_owned())
     } else if !server.manager().defines_named(profile_type) {
         Err(format!("the setting profile needs a room type {profile_type:?} with named: true"))
     } else if !spec.is_none_or(answers) {

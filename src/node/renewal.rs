@@ -16,8 +16,6 @@ pub(super) struct SecretFile {
     pub(super) secret: ClusterSecret,
     /// The operator token, if it is derived from the secret.
     pub(super) token: Option<OpsToken>,
-    /// Whether to accept a new secret that looks malformed (`--secret-verbatim`).
-    pub(super) verbatim: bool,
 }
 
 impl SecretFile {
@@ -42,10 +40,6 @@ impl SecretFile {
     async fn read(&self) -> Result<ClusterSecret, Box<dyn Error + Send + Sync>> {
         let path = self.path.clone();
         // Key derivation takes about 100 ms of CPU time.
-        let new = threads::blocking(move || config::secret(Some(&path))).await??.ok_or("there is no secret")?;
-        match new.flaw_added_to(&self.secret) {
-            Some(flaw) if !self.verbatim => Err(flaw.into()),
-            _ => Ok(new),
-        }
+        Ok(threads::blocking(move || config::secret(Some(&path))).await??.ok_or("there is no secret")?)
     }
 }

@@ -1,47 +1,27 @@
-//! Decides whether a node starts with a flawed setting or certificate.
-//!
-//! A new node rejects serious flaws. A node that may have run before only warns, so that upgrades keep working.
+//! Logs the warnings about the settings, and checks the certificates.
 
 use std::path::Path;
 
-use super::{
-    NodeFault,
-    config::{Backend, ConfigError, NodeConfig, SettingFlaw},
-    secret_check,
-};
+use super::config::{Backend, ConfigError, NodeConfig, has_raft_node};
 use crate::{
     certificate::CertificateFile,
     quic::{ClusterSecurity, certificate_flaw},
 };
 
-/// Checks the settings, the cluster certificate and the secret for flaws. Must run before anything is written to the
-/// data directory or to Redis.
-pub(super) async fn check(config: &NodeConfig) -> Result<(), NodeFault> {
+/// Must run before anything is written to the data directory.
+pub(super) fn check(config: &NodeConfig) -> Result<(), ConfigError> {
     for warning in config.findings.warnings.iter().chain(&public_address_mismatch(config)) {
         tracing::warn!("{warning}");
     }
-    let serious = config.findings.flaws.iter().find(|flaw| flaw.stops_new_node(&config.backend));
-    let refusal = serious.map(SettingFlaw::refusal).or_else(|| cluster_certificate_flaw(config));
-    let may_start = if refusal.is_some() { secret_check::may_have_run(&config.backend).await } else { Ok(true) };
-    if let Some(refusal) = &refusal
-        && let Ok(false) = &may_start
-    {
-        return Err(ConfigError::new(refusal).into());
-    }
-    // Log flawed settings first, since they may explain a Redis error in `may_start`. Certificate flaws are logged by
-    // the QUIC endpoint.
-    for flaw in &config.findings.flaws {
-        tracing::warn!("{}", flaw.warning());
-    }
-    may_start?;
-    secret_check::check(config).await
+    cluster_certificate_flaw(config).map_or(Ok(()), |flaw| Err(ConfigError::new(&flaw)))
 }
 
-/// Describes a flaw in the cluster certificate. Returns `None` for a node without peers, where flaws do not matter.
+/// Describes a flaw in the certificate of a new node with peers. For other nodes, the QUIC endpoint logs it.
 fn cluster_certificate_flaw(config: &NodeConfig) -> Option<String> {
     let Backend::Raft(raft, _) = &config.backend else { return None };
     let ClusterSecurity::Pem { cert, .. } = &raft.security else { return None };
-    certificate_flaw(&read_ahead("cert", cert)?, &raft.server_id).filter(|_| !raft.peers.is_empty())
+    let is_joining = !raft.peers.is_empty() && !has_raft_node(&raft.data_dir);
+    certificate_flaw(&read_ahead("cert", cert)?, &raft.server_id).filter(|_| is_joining)
 }
 
 fn public_address_mismatch(config: &NodeConfig) -> Option<String> {

@@ -9,10 +9,7 @@ use hkdf::Hkdf;
 use sha2::Sha256;
 use tokio::sync::watch;
 
-use crate::util::saved_text::{
-    secret_flaw::{SecretFlaw, checked_lines},
-    shown_path,
-};
+use crate::util::saved_text::{flaw, shown_path};
 
 /// Minimum length of a secret, in bytes.
 const SECRET_BYTES_MIN: usize = 16;
@@ -52,6 +49,17 @@ pub enum SecretError {
          still accepted"
     )]
     TooMany,
+    /// A line has stray text, such as a comment or quotes.
+    #[error(
+        "line {line} of the cluster secret {problem}: give nothing but the secret. If running nodes use this text, first \
+         replace it on them in three steps: src/guide/emergencies.md#the-secret-has-leaked"
+    )]
+    Malformed {
+        /// The line's number, counted from 1.
+        line: usize,
+        /// What is wrong with it.
+        problem: &'static str,
+    },
     /// The key derivation failed.
     #[error("cannot derive keys from the secret: {0}")]
     Derivation(String),
@@ -65,12 +73,6 @@ pub enum SecretError {
 #[derive(Clone)]
 pub struct ClusterSecret {
     keys: Arc<watch::Sender<Keys>>,
-    /// Flaws found in each of the two parsed lines.
-    flaws: Arc<[Option<SecretFlaw>; 2]>,
-    /// Whether the secret would still be well-formed after a rotation adds a second line. For example, `#k3y` is valid
-    /// alone, but looks like a comment in a two-line file.
-    #[cfg(feature = "cli")]
-    pub(crate) stays_clean: bool,
 }
 
 /// The Argon2id hashes of the current secret and, during a rotation, of the second accepted secret.
@@ -89,29 +91,22 @@ impl fmt::Debug for ClusterSecret {
 impl ClusterSecret {
     /// Reads one or two lines: the secret, and an older one that is still accepted. Takes about a tenth of a second.
     ///
-    /// Only white space around a line is ignored. A comment, quotes or a byte order mark become part of the secret, and
-    /// cause a warning.
+    /// White space around a line is ignored.
     ///
     /// # Errors
-    /// [`SecretError`] if a line is too short or there are more than two.
+    /// [`SecretError`] if a line is too short, has stray text such as a comment, quotes or a byte order mark, or if
+    /// there are more than two.
     pub fn parse(text: &str) -> Result<Self, SecretError> {
-        let mut lines = checked_lines(text);
-        let (present, flaw) = lines.next().unwrap_or_default();
-        let (older, older_flaw) = lines.next().unzip();
+        if let Some((line, problem)) = flaw::of_secret(text) {
+            return Err(SecretError::Malformed { line, problem });
+        }
+        let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+        let (present, older) = (lines.next().unwrap_or_default(), lines.next());
         if lines.next().is_some() {
             return Err(SecretError::TooMany);
         }
         let keys = Keys { present: stretch(present)?, older: older.map(stretch).transpose()? };
-        let secret = Self {
-            keys: Arc::new(watch::Sender::new(keys)),
-            flaws: Arc::new([flaw, older_flaw.flatten()]),
-            #[cfg(feature = "cli")]
-            stays_clean: Self::flaw_in(&format!("{text}\nanother")).is_none(),
-        };
-        if let Some(flaw) = secret.flaw() {
-            tracing::warn!("{flaw}");
-        }
-        Ok(secret)
+        Ok(Self { keys: Arc::new(watch::Sender::new(keys)) })
     }
 
     /// Reads a secret file.
@@ -131,25 +126,6 @@ impl ClusterSecret {
         std::fs::read_to_string(path).map_err(unreadable)
     }
 
-    /// Returns the first flaw found while parsing.
-    pub(crate) fn flaw(&self) -> Option<SecretFlaw> {
-        self.flaws.iter().find_map(|flaw| *flaw)
-    }
-
-    /// Returns the first flaw in this secret, ignoring lines that are also in `current`.
-    #[cfg(feature = "cli")]
-    pub(crate) fn flaw_added_to(&self, current: &Self) -> Option<SecretFlaw> {
-        let keys = *self.keys.borrow();
-        let accepted = *current.keys.borrow();
-        keys.all().zip(*self.flaws).find_map(|(key, flaw)| flaw.filter(|_| accepted.all().all(|known| known != key)))
-    }
-
-    /// Returns the first flaw in a secret's text. The flaw may explain a parse error.
-    #[cfg(feature = "cli")]
-    pub(crate) fn flaw_in(text: &str) -> Option<SecretFlaw> {
-        checked_lines(text).find_map(|(_, flaw)| flaw)
-    }
-
     /// Generates a secret of 256 random bits, as text.
     pub fn generate() -> String {
         URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
@@ -159,7 +135,7 @@ impl ClusterSecret {
     #[cfg(feature = "cli")]
     pub(crate) fn random() -> Self {
         let keys = Keys { present: rand::random(), older: None };
-        Self { keys: Arc::new(watch::Sender::new(keys)), flaws: Arc::new([None; 2]), stays_clean: false }
+        Self { keys: Arc::new(watch::Sender::new(keys)) }
     }
 
     /// Replaces this secret with `other`, in all clones. Nodes then present new certificates. If a secret is no longer
@@ -177,7 +153,7 @@ impl ClusterSecret {
         self.keys.subscribe()
     }
 
-    /// The bearer token for mutating requests to the ops listener.
+    /// The bearer token for the ops listener.
     pub fn ops_token(&self) -> String {
         URL_SAFE_NO_PAD.encode(derive(&self.keys.borrow().present, b"ops token"))
     }

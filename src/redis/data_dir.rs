@@ -15,10 +15,7 @@ use crate::{
 };
 
 /// Name of the file in the data directory that stores the node id.
-pub(crate) const FILE: &str = "redis-node-id";
-/// Name of a marker file in the data directory. The file records that the node has run with a well-formed secret, and
-/// makes the node reject a malformed secret.
-pub(crate) const CLEAN_MARK: &str = "secret-checked";
+const FILE: &str = "redis-node-id";
 /// A file that only a Raft node keeps in its data directory.
 const RAFT_FILE: &str = "identity.json";
 
@@ -48,7 +45,7 @@ impl DataDir {
             }
             Err(TryLockError::Error(error)) => return Err(unusable(error)),
         }
-        if let Err(error) = restrict_to_owner(folder, &["lock", FILE, CLEAN_MARK, CRASH_MARKERS_FILE]) {
+        if let Err(error) = restrict_to_owner(folder, &["lock", FILE, "secret-checked", CRASH_MARKERS_FILE]) {
             tracing::warn!(folder = %folder.display(), %error, "other users may read this node's id: chmod it");
         }
         let path = folder.join(FILE);

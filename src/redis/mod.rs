@@ -27,7 +27,7 @@ mod backlog;
 mod batches;
 mod checks;
 mod core;
-pub(crate) mod data_dir;
+mod data_dir;
 mod data_loss;
 mod endings;
 mod events;

@@ -84,7 +84,7 @@ async fn key_file_is_reloaded_unless_it_is_invalid() {
     let path = folder.path().join("keys");
 
     fs::write(&path, "the upstream server did not respond in time, try again later").expect("written");
-    logged(&node, "no longer holds a public key").await;
+    logged(&node, "holds no public key").await;
     join(&node, &old.token("ada", "game")).await.expect("the old key stays");
 
     fs::write(&path, new.key_set()).expect("written");
@@ -120,7 +120,7 @@ async fn token_algorithm_may_be_named_eddsa_or_ed25519() {
 #[tokio::test]
 async fn token_error_names_the_invalid_header() {
     let secret = "a secret of the game's own accounts";
-    let (shared, public) = (SignedTokens::new(secret).expect("a key"), Provider::new());
+    let (shared, public) = (SignedTokens::from_secret(secret).expect("a key"), Provider::new());
     let key_set = SignedTokens::for_audiences(public.key_set(), ["game"]).expect("a key set");
     let signed = |header, algorithm| with_header(&header, &EncodingKey::from_secret(secret.as_bytes()), algorithm);
     shared.authenticate(&signed(json!({ "alg": "HS256", "x": 1 }), HS256)).await.expect("it is not critical");
@@ -137,10 +137,19 @@ async fn token_error_names_the_invalid_header() {
 }
 
 #[test]
-fn http_error_page_is_rejected_as_a_secret() {
+fn http_error_page_is_no_key() {
     for page in ["<html><body><h1>502 Bad Gateway</h1></body></html>", r#"{"error":"Realm does not exist"}"#] {
         assert!(SignedTokens::new(page).expect_err(page).to_string().contains("download"));
     }
+}
+
+#[tokio::test]
+async fn token_with_an_audience_needs_that_audience() {
+    let provider = Provider::new();
+    let tokens = SignedTokens::new(&provider.0.public_key_pem()).expect("a key");
+    let token = provider.token("ada", "forum");
+    assert!(tokens.authenticate(&token).await.expect_err("another application's").0.contains("--jwt-audience"));
+    tokens.issued_for(["forum"]).authenticate(&token).await.expect("its own");
 }
 
 #[tokio::test]

@@ -22,6 +22,7 @@ mod logins;
 mod logs;
 mod memory_node;
 mod move_to_redis;
+mod old_settings;
 mod operators;
 mod outcomes;
 mod own_protocol;

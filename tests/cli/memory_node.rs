@@ -47,7 +47,7 @@ async fn players_log_in_with_a_signed_token() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let key = folder.path().join("key");
     std::fs::write(&key, "a secret of the game's own accounts\n").expect("a file");
-    let node = node(&folder, &["--jwt-key", key.to_str().expect("text")]).await;
+    let node = node(&folder, &["--jwt-secret-file", key.to_str().expect("text")]).await;
     let refused = Player::join(&node.gateway, "relay").await.err().expect("no stranger comes in");
     assert!(format!("{refused:?}").contains("UNAUTHORIZED"), "{refused:?}");
 

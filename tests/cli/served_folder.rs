@@ -278,7 +278,7 @@ fn node_that_would_serve_its_own_files_does_not_start() {
     symlink("web", folder.path().join("link")).expect("a link");
     for (flags, cause) in [
         ("node --serve web --secret-file link/secret", "(--secret-file)"),
-        ("node --serve link --adapter memory --jwt-key web/secret", "(--jwt-key)"),
+        ("node --serve link --adapter memory --jwt-secret-file web/secret", "(--jwt-secret-file)"),
         ("node --config web/node.toml --adapter memory", "(--config)"),
         ("node --serve . --server-id s1 --secret-file .secret", "roomraft-data/s1 (--data-dir)"),
         ("node --serve web --secret-file .secret --data-dir new/../link/data", "(--data-dir)"),

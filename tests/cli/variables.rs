@@ -2,15 +2,11 @@
 
 use std::{fs, path::Path};
 
-use test_support::{
-    command::{ended, roomraft, run_in},
-    process::Node,
-    redis::RedisServer,
-};
+use test_support::{command::run_in, player::Player, process::Node};
 
 use crate::{
     configuration::assert_refused,
-    secrets::{logged, refusal, started},
+    secrets::{refusal, started},
 };
 
 fn node(folder: &Path) -> Node {
@@ -18,7 +14,7 @@ fn node(folder: &Path) -> Node {
 }
 
 #[tokio::test]
-async fn new_node_rejects_malformed_variables() {
+async fn malformed_variables_are_refused() {
     let folder = tempfile::tempdir().expect("a folder");
     for (name, value, cause) in [
         ("ROOMRAFT_PEERS", "\"127.0.0.1:1,127.0.0.1:2\"", "quotes"),
@@ -26,6 +22,9 @@ async fn new_node_rejects_malformed_variables() {
         ("ROOMRAFT_CONFIG", "node.toml\r", "Windows line ending"),
         ("ROOMRAFT_OPS_TOKEN", " # sesame", "comment"),
         ("ROOMRAFT_BACKEND_KEY", "${sesame}", "not expanded"),
+        ("ROOMRAFT_REGION", "\"eu\"", "quotes"),
+        ("ROOMRAFT_REDIS_USER", "${sesame}", "not expanded"),
+        ("ROOMRAFT_PEER", "sesame", "correct it to ROOMRAFT_PEERS"),
         ("TOKIO_WORKER_THREADS", "\"2\"", "whole number"),
     ] {
         let mut node = node(folder.path()).with_variable(name, value);
@@ -38,77 +37,59 @@ async fn new_node_rejects_malformed_variables() {
 }
 
 #[tokio::test]
-async fn new_node_only_warns_about_minor_mistakes() {
+async fn variable_with_a_mangled_name_is_refused_without_its_value() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut node = node(folder.path()).with_variable("RUST_LOG", "${RUST_LOG}");
-    node.data_dir = folder.path().join("data-$HOSTNAME");
-    let variables = [
-        ("ROOMRAFT_REGION", "\"eu\"", "is in quotes"),
-        ("ROOMRAFT_REDIS_USER", "${X}", "has shell syntax"),
-        ("ROOMRAFT_REDIS_PREFIX", "'game:'", "is in quotes"),
-        ("ROOMRAFT_REDIS_CHANNEL", "events #all", "ends with a comment"),
-    ];
-    for (name, value, _) in variables {
-        node.set_variable(name, value);
+    for name in ["\u{feff}ROOMRAFT_CAPACITY", "ROOMRAFT_OPS_TOKEN: sesame"] {
+        let line = refusal(&mut node(folder.path()).with_variable(name, "sesame"), 2).await;
+        assert!(line.contains("extra characters") && !line.contains("sesame"), "{line}");
     }
-    let log = started(node).await.log();
-    for (name, _, cause) in variables {
-        assert!(log.contains(&format!("({name}) {cause}")), "{name}: {log}");
-    }
-    assert!(log.contains("RUST_LOG has shell syntax"), "{log}");
-    assert!(log.contains("(ROOMRAFT_DATA_DIR) has shell syntax"), "{log}");
 }
 
 #[tokio::test]
-async fn an_existing_node_keeps_its_directory_and_token() {
+async fn node_accepts_service_links_and_values_that_may_be_meant() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut node = started(node(folder.path())).await;
-    node.kill();
-    let clean = std::mem::replace(&mut node.data_dir, folder.path().join("s1\r"));
-    assert!(refusal(&mut node, 2).await.contains("carriage return"));
-
-    fs::rename(&clean, &node.data_dir).expect("moved");
-    let node = started(node.with_variable("ROOMRAFT_OPS_TOKEN", "\"sesame\"")).await;
-    logged(&node, "move the directory").await;
-    assert!(!clean.exists());
-    let mut backup = roomraft();
-    backup.current_dir(&folder).args(["backup", "--output", "backup", "--ops", &node.ops]);
-    let backup = ended(backup.env("ROOMRAFT_OPS_TOKEN", "\"sesame\"").output().expect("it starts"));
-    assert!(backup.code == Some(0) && backup.stderr.contains("ROOMRAFT_OPS_TOKEN is in quotes"), "{}", backup.stderr);
-}
-
-#[tokio::test]
-async fn node_warns_about_ignored_and_suspicious_settings() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (config, key) = (folder.path().join("node.toml"), folder.path().join("key"));
-    fs::write(&key, "JWT_SECRET=sesame-sesame-sesame-sesame-sesame").expect("written");
-    let toml = format!("\u{feff}region = '\"eu\"'\r\njwt-key = '{}'\r\n", key.display());
+    let config = folder.path().join("node.toml");
+    let toml = "\u{feff}region = '\"eu\"'\r\n";
     fs::write(&config, toml.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).expect("written");
-    let variables = [
+    let mut node = node(folder.path());
+    node.data_dir = folder.path().join("data-$HOSTNAME");
+    for (name, value) in [
         ("ROOMRAFT_CONFIG", config.to_str().expect("UTF-8")),
-        ("RUST_LOG", "\"warn\" # default\r"),
-        ("ROOMRAFT_PEERS", ""),
-        ("ROOMRAFT_PEER", "sesame"),
-        ("\u{feff}ROOMRAFT_CAPACITY", "7"),
-        ("ROOMRAFT_OPS_TOKEN: sesame", ""),
+        ("RUST_LOG", "${RUST_LOG}"),
+        ("ROOMRAFT_OPS_TOKEN", "#x$Y9\n"),
         ("ROOMRAFT_PORT", "tcp://127.0.0.1:3000"),
         ("ROOMRAFT_PORT_3000_TCP_PROTO", "tcp"),
+        ("ROOMRAFT_SERVICE_HOST", "127.0.0.1"),
         ("ROOMRAFT_SERVICE_PORT_PLAYERS", "3000"),
         ("ROOMRAFT_PUBLIC_SERVICE_HOST", "127.0.0.1"),
         ("ROOMRAFT_PUBLIC_PORT", "tcp://127.0.0.1:3000"),
-    ];
-    let node = variables.iter().fold(node(folder.path()), |node, (name, value)| node.with_variable(name, value));
-    let log = started(node).await.log();
-    for warning in [
-        "ROOMRAFT_PEER is ignored: did you mean ROOMRAFT_PEERS?",
-        "ROOMRAFT_CAPACITY is ignored: its name includes a byte order mark",
-        "is set but empty",
-        "(ROOMRAFT_REGION) is in quotes",
-        "login secret begins with a variable name",
     ] {
-        assert!(log.contains(warning), "{warning}: {log}");
+        node.set_variable(name, value);
     }
-    assert!(log.matches("unknown variable").count() == 3 && !log.contains("sesame"), "{log}");
+    let log = started(node).await.log();
+    assert!(log.contains("RUST_LOG has shell syntax"), "{log}");
+}
+
+#[tokio::test]
+async fn node_without_a_name_finds_its_rooms_after_its_host_was_renamed() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let root = folder.path().join("roomraft-data");
+    let mut former = node(folder.path()).with(&["--room", "world=sync,auto_dispose=false"]);
+    former.data_dir = root.join("former-host");
+    let mut node = started(former).await;
+    let (_player, place) = Player::join(&node.gateway, "world").await.expect("a seat");
+    node.kill();
+
+    node.server_id.clear();
+    node.data_dir.clear();
+    node.run_in(folder.path());
+    let mut node = started(node).await;
+    assert_eq!(node.rooms().await.expect("rooms")[0]["roomId"], place.room_id.as_str());
+    node.kill();
+
+    fs::create_dir(root.join("another-host")).expect("created");
+    fs::write(root.join("another-host/identity.json"), "").expect("written");
+    assert!(refusal(&mut node, 2).await.contains("has several nodes"));
 }
 
 #[test]
@@ -141,24 +122,4 @@ fn config_errors_never_print_a_password() {
     check("node --secret-file secrets/node-1/cluster-secret", "secrets/node-1/cluster-secret");
     fs::create_dir(folder.path().join("Keys")).expect("created");
     check("node --secret-file Keys/node-1/cluster-secret", "Keys/node-1/cluster-secret");
-}
-
-#[tokio::test]
-#[ignore = "needs redis-server"]
-async fn malformed_redis_password_and_prefix_are_reported() {
-    let (folder, redis) = (tempfile::tempdir().expect("a folder"), RedisServer::start(&["--requirepass", "sesame"]));
-    let node = |name, password| {
-        let node = Node::new(folder.path(), name).with(&["--redis-url", &redis.url()]);
-        node.with_variable("ROOMRAFT_REDIS_PASSWORD", password)
-    };
-    let mut refused = node("s1", "sesame\n");
-    refusal(&mut refused, 1).await;
-    logged(&refused, "ROOMRAFT_REDIS_PASSWORD ends with a line break").await;
-
-    let mut quoted = node("s2", "sesame").with_variable("ROOMRAFT_REDIS_PREFIX", "\"game:\"");
-    assert!(refusal(&mut quoted, 2).await.contains("quotes"));
-    let config = folder.path().join("node.toml");
-    fs::write(&config, "redis-prefix = '\"game:\"'").expect("written");
-    let _first = started(node("s3", "sesame").with(&["--config", &config.display().to_string()])).await;
-    logged(&started(quoted).await, "old prefix").await;
 }

@@ -180,11 +180,7 @@ impl Supervisor {
 
     async fn on_redis(redis: &RedisServer, has_partners: bool, loses_files: bool) -> Self {
         let flags = ["--adapter", "redis", "--redis-url", &redis.url(), "--server-ttl-ms", "3000"];
-        let mut cluster = Cluster::new(3, &flags);
-        if !has_partners {
-            cluster.nodes = ["s1", "s2"].map(|name| Node::new(cluster.folder.path(), name).with(&flags)).into();
-        }
-        Self::start(cluster, loses_files).await
+        Self::start(Cluster::new(if has_partners { 3 } else { 1 }, &flags), loses_files).await
     }
 
     fn restart_dead(&mut self) {

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use roomraft::client::{Client, ClientConfig, JoinOptions};
 use serde_json::json;
 use test_support::{
-    process::{ARGUMENTS, Cluster, Node},
+    process::{ARGUMENTS, Cluster},
     redis::RedisServer,
     shop,
     wait::until,
@@ -38,15 +38,6 @@ async fn a_relayed_player_pays_once() {
 async fn a_player_pays_once_on_redis() {
     let redis = RedisServer::start(&[]);
     pay_while_servers_are_killed(Cluster::new(3, &["--redis-url", &redis.url(), "--server-ttl-ms", "2000"])).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server"]
-async fn a_player_pays_once_on_redis_without_a_secret() {
-    let (redis, mut cluster) = (RedisServer::start(&[]), Cluster::new(0, &[]));
-    let arguments = ["--redis-url", &redis.url(), "--server-ttl-ms", "2000", "--public-address", "127.0.0.1"];
-    cluster.nodes = ["s1", "s2", "s3"].map(|name| Node::new(cluster.folder.path(), name).with(&arguments)).into();
-    pay_while_servers_are_killed(cluster).await;
 }
 
 async fn pay_while_servers_are_killed(mut cluster: Cluster) {

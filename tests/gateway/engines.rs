@@ -167,7 +167,7 @@ async fn token_may_contain_lone_surrogates_except_in_its_subject() {
         let signed = [r#"{"alg":"HS256"}"#, claims].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
         let signature = sign(signed.as_bytes(), &EncodingKey::from_secret(SECRET.as_bytes()), Algorithm::HS256);
         let token = format!("{signed}.{}", signature.expect("a signature"));
-        SignedTokens::new(SECRET).expect("a key").authenticate(&token).await
+        SignedTokens::from_secret(SECRET).expect("a key").authenticate(&token).await
     };
     let user = login(r#"{"sub":"ada","exp":99999999999.0,"name":"Ada \ud83d"}"#).await.expect("a login");
     assert_eq!(user.profile["name"], "Ada \u{fffd}");

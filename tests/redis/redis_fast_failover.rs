@@ -13,7 +13,6 @@ use roomraft::{
 };
 use test_support::{
     managers::{saved_room, start_manager},
-    process::Node,
     redis::{RedisCluster, RedisServer},
     wait::{DEADLINE, until},
     witnesses::{ARGUMENTS, kill_and_play_on},
@@ -56,16 +55,6 @@ async fn fast_failover_works_on_redis_cluster() {
     let redis = RedisCluster::start();
     let arguments = [&ARGUMENTS[..], &["--redis-shards", "4"]].concat();
     kill_and_play_on(&mut started(3, &redis.urls(), &arguments).await, 0).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server"]
-async fn fast_failover_without_secret_logs_a_warning() {
-    let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().unwrap());
-    let mut node = Node::new(folder.path(), "s1").with(&["--redis-url", &redis.url(), "--fast-failover"]);
-    node.start();
-    node.ready().await;
-    assert!(node.log().contains("--fast-failover has no effect: on redis it needs a cluster secret"), "{}", node.log());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -61,19 +61,6 @@ async fn nodes_on_redis_started_as_in_the_guide_survive_a_kill() {
     survives_a_kill(&with_redis_port(&script, "6380", free_port()), 1).await;
 }
 
-#[tokio::test]
-#[ignore = "needs redis-server"]
-async fn nodes_on_redis_warn_that_standbys_need_a_secret() {
-    let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().expect("a folder"));
-    let mut nodes = ["s1", "s2"].map(|name| Node::new(folder.path(), name).with(&["--redis-url", &redis.url()]));
-    let warns = |node: &Node| node.log().contains("this server has no standby");
-    nodes[0].start();
-    nodes[0].ready().await;
-    assert!(!warns(&nodes[0]), "a single server cannot have a standby");
-    nodes[1].start();
-    until("a warning from both", async || nodes.iter().all(warns).then_some(()).ok_or_else(|| nodes[0].log())).await;
-}
-
 /// Runs a script that starts three nodes, numbered from `first`. A player is given the address of only one node. Kills
 /// that node, and checks that the player reconnects with the room's state intact.
 async fn survives_a_kill(script: &str, first: usize) {

@@ -92,7 +92,7 @@ pub(crate) async fn until_problem(cluster: &Cluster, kind: &str) {
 pub(crate) fn require_logins(cluster: &mut Cluster) {
     fs::write(cluster.folder.path().join("key"), LOGIN_KEY).expect("written");
     for node in &mut cluster.nodes {
-        node.set_variable("ROOMRAFT_JWT_KEY", "key");
+        node.set_variable("ROOMRAFT_JWT_SECRET_FILE", "key");
     }
 }
 

@@ -79,7 +79,7 @@ async fn a_queue_gives_teams_to_players_with_logins() {
         onJoin: (room, { id, team, login }) => room.send(id, 'you', [login.rank, team]) }";
     let (mut cluster, secret) = (nodes(1, script, "", &MEMORY), "a secret of this test, and long enough");
     std::fs::write(cluster.folder.path().join("key"), secret).expect("written");
-    cluster.nodes[0].set_variable("ROOMRAFT_JWT_KEY", "key");
+    cluster.nodes[0].set_variable("ROOMRAFT_JWT_SECRET_FILE", "key");
     cluster.start().await;
     let seek = async |name: &str| {
         let claims = json!({ "sub": name, "rank": 7, "exp": get_current_timestamp() + 600 });

@@ -5,10 +5,12 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
+    sync::LazyLock,
     time::Duration,
 };
 
 use nix::sys::signal::Signal;
+use roomraft::quic::ClusterSecret;
 use serde_json::Value;
 
 use super::{
@@ -21,10 +23,16 @@ use super::{
 };
 
 /// Environment variable that carries the node's arguments when a test function runs in place of the `roomraft` binary.
-pub const ARGUMENTS: &str = "ROOMRAFT_TEST_NODE";
+pub const ARGUMENTS: &str = "TEST_NODE";
+
+/// The cluster secret of a [`Cluster`], and of any node with `--redis-url`.
+const SECRET: &str = "a secret of these tests alone";
+/// The operators' token for [`SECRET`].
+static TOKEN: LazyLock<String> = LazyLock::new(|| ClusterSecret::parse(SECRET).expect("a secret").ops_token());
 
 /// A test node with its addresses, its data directory and its process, if running.
 pub struct Node {
+    /// An empty id selects the default one.
     pub server_id: String,
     pub listen: String,
     pub gateway: String,
@@ -180,7 +188,10 @@ impl Node {
         let data_dir = self.data_dir.display().to_string();
         let mut own = vec!["--gateway", &self.gateway, "--ops", &self.ops];
         if self.command != Some("dev") {
-            own.extend(["--server-id", &self.server_id, "--listen", &self.listen]);
+            own.extend(["--listen", &self.listen]);
+            if !self.server_id.is_empty() {
+                own.extend(["--server-id", &self.server_id]);
+            }
         }
         if !data_dir.is_empty() {
             own.extend(["--data-dir", &data_dir]);
@@ -210,6 +221,9 @@ impl Node {
                 command.args([test, "--exact", "--ignored", "--nocapture"]).env(ARGUMENTS, arguments.join("\n"))
             }
         };
+        if self.flag("--redis-url").is_some() {
+            command.env("ROOMRAFT_SECRET", SECRET);
+        }
         let child = command
             .env("FAILPOINTS", &self.failpoints)
             .envs(self.variables.iter().map(|(name, value)| (name, value)))
@@ -330,8 +344,13 @@ impl Drop for Node {
 /// Like [`Node::http`], for a task that has only the address.
 pub async fn http(ops: &str, path: &str) -> Result<Value, String> {
     let url = format!("http://{ops}{path}");
+    let is_far = ops.parse::<SocketAddr>().is_ok_and(|address| !address.ip().is_loopback());
     tokio::task::spawn_blocking(move || {
-        let mut response = ureq::get(&url).header("user-agent", "test").call().map_err(|error| error.to_string())?;
+        let mut request = ureq::get(&url).header("user-agent", "test");
+        if is_far {
+            request = request.header("x-roomraft-token", &*TOKEN);
+        }
+        let mut response = request.call().map_err(|error| error.to_string())?;
         let text = response.body_mut().read_to_string().map_err(|error| error.to_string())?;
         Ok(serde_json::from_str(&text).unwrap_or(Value::String(text)))
     })
@@ -396,7 +415,7 @@ impl Cluster {
     }
 
     fn of(nodes: Vec<Node>, folder: tempfile::TempDir, peers: &[String], arguments: &[&str]) -> Self {
-        std::fs::write(folder.path().join("secret"), "a secret of these tests alone\n").expect("a secret file");
+        std::fs::write(folder.path().join("secret"), format!("{SECRET}\n")).expect("a secret file");
         let secret = folder.path().join("secret").display().to_string();
         let mut common = vec!["--peers".to_owned(), peers.join(","), "--secret-file".to_owned(), secret];
         // With a public address, nodes redirect the clients that support redirects, and relay for all other clients.

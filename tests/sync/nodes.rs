@@ -308,7 +308,7 @@ async fn a_spectator_sees_nothing_hidden_even_with_the_login_of_the_host() {
     let (key, secret) = (tempfile::NamedTempFile::new().expect("a file"), "a secret of this test, and long enough");
     std::fs::write(&key, secret).expect("written");
     let (_folder, node) =
-        node(&["--room", "quiz=sync,spectators=1", "--jwt-key", key.path().to_str().expect("text")]).await;
+        node(&["--room", "quiz=sync,spectators=1", "--jwt-secret-file", key.path().to_str().expect("text")]).await;
     let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 600 });
     let token = encode(&Header::default(), &claims, &EncodingKey::from_secret(secret.as_bytes())).expect("a token");
     let enter = async |input: Value| {

@@ -1,6 +1,6 @@
 //! Authentication with tokens signed by the game's account service (JWT, RFC 7519).
 
-use std::fmt;
+use std::{fmt, sync::Once};
 
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -23,12 +23,17 @@ use crate::{
 ///
 /// The `sub` claim is the player's id. `exp` is required, and checked with one minute of leeway. A player stays logged
 /// in after the token expires. All claims are returned in the `Authenticate` response.
+///
+/// Unless [audiences](Self::issued_for) are given, a token with an `aud` claim is refused: it is for another
+/// application (RFC 7519, 4.1.3).
 #[derive(Clone)]
 pub struct SignedTokens {
     keys: Vec<Key>,
+    /// Whether the key is a secret for HS256. A reload never changes that.
+    is_secret: bool,
     audiences: Vec<String>,
     issuers: Vec<String>,
-    key_warning: Option<String>,
+    key_warning: Option<&'static str>,
 }
 
 /// Why a key cannot be used.
@@ -37,20 +42,17 @@ pub struct SignedTokens {
 pub struct InvalidKey(String);
 
 impl SignedTokens {
-    /// Creates an authenticator that checks tokens with `key`, and accepts any audience. `key` is a public key or
-    /// certificate (RSA, ECDSA with P-256 or P-384, Ed25519) as PEM, base64 or JWK, or a secret for HS256 of 32 bytes
-    /// or more.
-    ///
-    /// A raw key, such as the 32 bytes of Ed25519, is indistinguishable from a secret: convert it to PEM.
+    /// Checks tokens with public keys of RSA, ECDSA (P-256, P-384) or Ed25519. `key` is a JWK, or PEM with public keys
+    /// or a certificate.
     ///
     /// # Errors
-    /// [`InvalidKey`] for a key that is private, damaged or unsupported, a short secret, or a key set.
+    /// [`InvalidKey`] for any other text, for a key that is private, damaged or unsupported, and for a key set.
     pub fn new(key: &str) -> Result<Self, InvalidKey> {
         Self::for_audiences(key, None::<String>)
     }
 
-    /// Accepts only tokens whose `aud` is one of `audiences`; an empty list accepts any. `key` may be in any format of
-    /// [`new`](Self::new), in DER, or a key set (JWKS). In a key set, the token's `kid` selects the key.
+    /// Like [`new`](Self::new) with [`issued_for`](Self::issued_for), but `key` may also be a key set (JWKS). In a key
+    /// set, the token's `kid` selects the key.
     ///
     /// # Errors
     /// [`InvalidKey`] for a key that cannot be used, or a key set without an audience.
@@ -58,14 +60,22 @@ impl SignedTokens {
         key: impl AsRef<[u8]>,
         audiences: impl IntoIterator<Item = impl Into<String>>,
     ) -> Result<Self, InvalidKey> {
-        let file = KeyFile::parse(key.as_ref()).map_err(InvalidKey)?;
-        let audiences: Vec<String> = audiences.into_iter().map(Into::into).collect();
-        if file.is_set && audiences.is_empty() {
-            let problem = "a key set needs an audience, or tokens for other applications of the provider would be accepted: \
-                           set --jwt-audience (in Rust, use SignedTokens::for_audiences)";
-            return Err(InvalidKey(problem.to_owned()));
-        }
-        Ok(Self { keys: file.keys, audiences, issuers: Vec::new(), key_warning: file.warning })
+        Self::without_keys(Vec::new()).issued_for(audiences).with_key(key.as_ref())
+    }
+
+    /// Checks tokens that are signed with HS256. Whoever knows `secret` can sign them. It is UTF-8 text of 32 bytes or
+    /// more, and white space around it is ignored.
+    ///
+    /// # Errors
+    /// [`InvalidKey`] for a secret that is short, is a PEM key or a JWK, or has stray text such as a comment or quotes.
+    pub fn from_secret(secret: impl AsRef<[u8]>) -> Result<Self, InvalidKey> {
+        Self { is_secret: true, ..Self::without_keys(Vec::new()) }.with_key(secret.as_ref())
+    }
+
+    /// Accepts only tokens whose `aud` is one of `audiences`; an empty list accepts only tokens without `aud`.
+    #[must_use]
+    pub fn issued_for(self, audiences: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        Self { audiences: audiences.into_iter().map(Into::into).collect(), ..self }
     }
 
     /// Accepts only tokens whose `iss` is exactly one of `issuers`; an empty list accepts any.
@@ -76,34 +86,22 @@ impl SignedTokens {
 
     /// Returns warnings about possible misconfiguration. A node logs them at startup.
     pub fn warnings(&self) -> impl Iterator<Item = &str> {
-        let unchecked = "tokens for any audience are accepted: set --jwt-audience if the key signs for other \
-                         applications (embedded: `SignedTokens::for_audiences`)";
-        self.key_warning.as_deref().into_iter().chain(self.audiences.is_empty().then_some(unchecked))
+        self.key_warning.into_iter()
     }
 
-    /// Returns a copy of this authenticator that uses `key`, the contents of the reloaded key file.
-    #[cfg(feature = "cli")]
-    pub(crate) fn with_key(&self, key: &[u8]) -> Result<Self, InvalidKey> {
-        let new = Self::for_audiences(key, &self.audiences)?.issued_by(&self.issuers);
-        let is_secret = |key: &Key| key.algorithms.contains(&jsonwebtoken::Algorithm::HS256);
-        // Never switch from a public key to a secret. A failed download can leave an error page in the file, and
-        // anybody could sign tokens with that text.
-        if new.keys.iter().any(is_secret) && !self.keys.iter().any(is_secret) {
-            return Err(InvalidKey("it no longer holds a public key".to_owned()));
-        }
-        Ok(new)
-    }
-
-    /// Creates an authenticator that rejects every token until [keys are added](Self::with_public_keys).
-    #[cfg(feature = "cli")]
+    /// Creates an authenticator that rejects every token until [public keys are added](Self::with_key).
     pub(crate) fn without_keys(audiences: Vec<String>) -> Self {
-        Self { keys: Vec::new(), audiences, issuers: Vec::new(), key_warning: None }
+        Self { keys: Vec::new(), is_secret: false, audiences, issuers: Vec::new(), key_warning: None }
     }
 
-    /// Returns a copy that uses the downloaded keys.
-    #[cfg(feature = "cli")]
-    pub(crate) fn with_public_keys(&self, keys: &[u8]) -> Result<Self, InvalidKey> {
-        let file = KeyFile::parse_public(keys).map_err(InvalidKey)?;
+    /// Returns a copy that uses `key`, which must be of the same kind: public keys, or a secret.
+    pub(crate) fn with_key(&self, key: &[u8]) -> Result<Self, InvalidKey> {
+        let file = if self.is_secret { KeyFile::secret(key) } else { KeyFile::public(key) }.map_err(InvalidKey)?;
+        if file.is_set && self.audiences.is_empty() {
+            let problem = "a key set needs an audience, or tokens for other applications of the provider would be accepted: \
+                           set --jwt-audience (in Rust, use SignedTokens::for_audiences)";
+            return Err(InvalidKey(problem.to_owned()));
+        }
         Ok(Self { keys: file.keys, key_warning: file.warning, ..self.clone() })
     }
 
@@ -152,6 +150,9 @@ impl SignedTokens {
 
     fn user(&self, token: &str) -> Result<User, AuthError> {
         let claims = self.verified_claims(token).map_err(AuthError)?;
+        if self.audiences.is_empty() && !claims["aud"].is_null() {
+            return Err(unexpected_audience(&claims["aud"]));
+        }
         // `jsonwebtoken` ignores a non-numeric `nbf`.
         if !(claims["nbf"].is_null() || claims["nbf"].is_number()) {
             return Err(AuthError("the token's nbf is not a time".to_owned()));
@@ -160,6 +161,19 @@ impl SignedTokens {
         let player_id = player_id.map_err(|error| AuthError(format!("the token's sub is not a player id: {error}")))?;
         Ok(User { player_id, profile: claims })
     }
+}
+
+/// The operator hears of it too, because all logins fail if the audience is this game's and the setting is missing.
+fn unexpected_audience(audience: &Value) -> AuthError {
+    static WARNING: Once = Once::new();
+    WARNING.call_once(|| {
+        tracing::warn!(
+            %audience,
+            "refusing tokens that have an aud: if this one is your game's, set --jwt-audience (embedded: \
+             `SignedTokens::issued_for`)"
+        );
+    });
+    AuthError("the token has an aud, and this server has no --jwt-audience (`SignedTokens::issued_for`)".to_owned())
 }
 
 /// Parses the claims of a verified token. Parsing is lenient, because a user's name may end in a lone UTF-16 surrogate.
@@ -218,16 +232,16 @@ mod tests {
 
     #[test]
     fn valid_token_yields_player_id_and_claims() {
-        let tokens = SignedTokens::new(SECRET).expect("a key");
+        let tokens = SignedTokens::from_secret(SECRET).expect("a key");
         let end = get_current_timestamp() + 60;
-        let claims = json!({ "sub": "ada", "exp": end, "name": "Ada", "aud": "game" });
+        let claims = json!({ "sub": "ada", "exp": end, "name": "Ada" });
         let user = tokens.user(&signed(&claims)).expect("she may come in");
         assert_eq!((user.player_id.as_str(), user.profile), ("ada", claims));
     }
 
     #[test]
     fn invalid_tokens_are_rejected_with_a_reason() {
-        let tokens = SignedTokens::new(SECRET).expect("a key");
+        let tokens = SignedTokens::from_secret(SECRET).expect("a key");
         let now = get_current_timestamp();
         let unsigned = "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhZGEiLCJleHAiOjk5OTk5OTk5OTl9.";
         let foreign = encode(
@@ -243,6 +257,7 @@ mod tests {
             (signed(&json!({ "sub": "", "exp": now + 60 })), "player id"),
             (signed(&json!({ "sub": "ada", "exp": now + 600, "nbf": now + 300 })), "not valid yet"),
             (signed(&json!({ "sub": "ada", "exp": now + 600, "nbf": "later" })), "nbf"),
+            (signed(&json!({ "sub": "ada", "exp": now + 60, "aud": "forum" })), "--jwt-audience"),
             (foreign.expect("a token"), "not signed"),
             (unsigned.to_owned(), "its alg is \"none\""),
             ("hello".to_owned(), "not a token"),
@@ -255,7 +270,7 @@ mod tests {
 
     #[test]
     fn configured_audience_and_issuer_are_enforced() {
-        let tokens = SignedTokens::for_audiences(SECRET, ["game"]).expect("a key").issued_by(["accounts"]);
+        let tokens = SignedTokens::from_secret(SECRET).expect("a key").issued_for(["game"]).issued_by(["accounts"]);
         let good =
             json!({ "sub": "ada", "exp": get_current_timestamp() + 60, "aud": ["shop", "game"], "iss": "accounts" });
         assert!(tokens.user(&signed(&good)).is_ok());
@@ -266,8 +281,6 @@ mod tests {
                 assert!(tokens.user(&signed(&claims)).unwrap_err().0.contains(claim), "{claims}");
             }
         }
-        assert_eq!(tokens.warnings().count(), 0);
-        assert_eq!(SignedTokens::new(SECRET).expect("a key").warnings().count(), 1);
     }
 
     #[test]
@@ -309,7 +322,7 @@ mod tests {
             let refused = SignedTokens::new(&pair.serialize_pem()).expect_err("a private key");
             assert!(refused.to_string().contains("private"));
         }
-        assert!(SignedTokens::new("short").is_err());
+        assert!(SignedTokens::from_secret("short").is_err());
         assert!(SignedTokens::new("-----BEGIN PUBLIC KEY-----\nbm8=\n-----END PUBLIC KEY-----").is_err());
     }
 }

@@ -66,9 +66,9 @@ pub(crate) struct NodeArguments {
     /// address, or its machine's outbound address if that is a wildcard [default: auto]
     #[arg(long, help_heading = "Node", env = "ROOMRAFT_REDIRECT", value_name = "WHEN")]
     pub(crate) redirect: Option<String>,
-    /// Address for relayed players and for the room copies that a standby keeps (QUIC, UDP); on redis, requires a
-    /// cluster secret [default: a free port of the --listen address; on redis, if that is missing or a wildcard without
-    /// --advertise, of the private address that reaches Redis]
+    /// Address for relayed players and for the room copies that a standby keeps (QUIC, UDP) [default: a free port
+    /// of the --listen address; on redis, if that is missing or a wildcard without --advertise, of the private
+    /// address that reaches Redis]
     #[arg(long, help_heading = "Node", env = "ROOMRAFT_RELAY", value_name = "IP:PORT")]
     pub(crate) relay: Option<String>,
     /// HTTP address for health checks, status and metrics [default: 127.0.0.1:9400]
@@ -85,16 +85,13 @@ pub(crate) struct NodeArguments {
     /// How long to keep serving after a stop signal while /readyz fails, so that load balancers notice [default: 0]
     #[arg(long, help_heading = "Node", env = "ROOMRAFT_DRAIN_WAIT_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) drain_wait_ms: Option<i64>,
-    /// Data directory; on redis it only holds the node id, crash markers and lost rooms [default: ./roomraft-data/NAME]
+    /// Data directory; on redis it only holds the node id, crash markers and lost rooms [default: ./roomraft-data/NAME;
+    /// on raft without --server-id, the only node in ./roomraft-data]
     #[arg(long, help_heading = "Node", env = "ROOMRAFT_DATA_DIR", value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
     /// File with the cluster secret (at least 16 bytes); alternatively, set `ROOMRAFT_SECRET` to the secret
     #[arg(long, help_heading = "Cluster security", env = "ROOMRAFT_SECRET_FILE", value_name = "FILE")]
     pub(crate) secret_file: Option<PathBuf>,
-    /// Use the secret and tokens exactly as written, even with a comment, quotes, a variable name or a byte order mark;
-    /// for adding nodes to a cluster that already uses such a secret [default: false]
-    #[arg(long, help_heading = "Cluster security", env = "ROOMRAFT_SECRET_VERBATIM", value_name = "BOOL")]
-    pub(crate) secret_verbatim: Option<bool>,
     /// PEM file of the certificate authority, instead of a secret
     #[arg(long, help_heading = "Cluster security", env = "ROOMRAFT_CA", value_name = "FILE")]
     pub(crate) ca: Option<PathBuf>,
@@ -130,7 +127,7 @@ pub(crate) struct NodeArguments {
     #[arg(long, help_heading = "Server", env = "ROOMRAFT_GAME_RELEASE", value_name = "N", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) game_release: Option<i64>,
     /// The backend: raft, memory or redis [default: redis with --redis-url, otherwise raft; memory for a game without
-    /// --peers, --ca or a secret]
+    /// --peers, --ca, --data-dir or a secret]
     #[arg(long, help_heading = "Server", env = "ROOMRAFT_ADAPTER", value_name = "KIND")]
     pub(crate) adapter: Option<String>,
     /// URL of a Redis server (`redis://` or `rediss://`, optionally with user and password), or comma-separated URLs of
@@ -191,13 +188,17 @@ pub(crate) struct NodeArguments {
     /// PEM file of the gateway's private key
     #[arg(long, help_heading = "Players", env = "ROOMRAFT_GATEWAY_TLS_KEY", value_name = "FILE")]
     pub(crate) gateway_tls_key: Option<PathBuf>,
-    /// File with the key that verifies players' tokens (JWT): a public key or certificate (PEM, DER, base64, JWK), a
-    /// key set (JWKS), or an HS256 secret; reloaded when it changes. Or the `https://` URL of a provider's key set.
+    /// File with the public keys that verify players' tokens (JWT), as PEM, JWK or a key set (JWKS); reloaded when it
+    /// changes. Or the `https://` URL of a provider's key set.
     /// Players send the token with Authenticate or as `?token=` in the URL, and its `sub` becomes the player id
     /// [default: no login required]
     #[arg(long, help_heading = "Players", env = "ROOMRAFT_JWT_KEY", value_name = "FILE|URL")]
     pub(crate) jwt_key: Option<PathBuf>,
-    /// Accept only tokens whose `aud` is one of these; required with a key set [default: any]
+    /// File with the secret that signs players' tokens with HS256 (at least 32 bytes), instead of --jwt-key; reloaded
+    /// when it changes
+    #[arg(long, help_heading = "Players", env = "ROOMRAFT_JWT_SECRET_FILE", value_name = "FILE")]
+    pub(crate) jwt_secret_file: Option<PathBuf>,
+    /// Accept only tokens whose `aud` is one of these; required with a key set [default: only tokens without `aud`]
     #[arg(long, help_heading = "Players", env = "ROOMRAFT_JWT_AUDIENCE", value_name = "NAME,…", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many")]
     pub(crate) jwt_audience: Option<Vec<String>>,
@@ -206,7 +207,8 @@ pub(crate) struct NodeArguments {
     #[serde(deserialize_with = "one_or_many")]
     pub(crate) jwt_issuer: Option<Vec<String>>,
     /// Let players log in without an account: a token of `guest:` and a secret of at least 32 characters gives a lasting
-    /// player id. Other tokens go to --jwt-key, and players without a token are refused [default: false]
+    /// player id. Other tokens go to --jwt-key or --jwt-secret-file, and players without a token are refused
+    /// [default: false]
     #[arg(long, help_heading = "Players", env = "ROOMRAFT_GUESTS", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) guests: Option<bool>,
     /// Addresses or ranges of proxies that are trusted to report the client address, in X-Forwarded-For or with the
@@ -338,8 +340,7 @@ pub(crate) struct NodeArguments {
     #[arg(long, help_heading = "Rooms and placement", env = "ROOMRAFT_ENABLE_FAILOVER", value_name = "BOOL")]
     pub(crate) enable_failover: Option<bool>,
     /// Have two other servers watch this process over TCP, so that its rooms are taken over as soon as it ends, not when
-    /// its lease does. A firewall that resets connections can imitate that end; on redis, requires a cluster secret
-    /// [default: false]
+    /// its lease does. A firewall that resets connections can imitate that end [default: false]
     #[arg(long, help_heading = "Rooms and placement", env = "ROOMRAFT_FAST_FAILOVER", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) fast_failover: Option<bool>,
     /// How to handle a second join on one connection: auto-leave or reject [default: auto-leave]

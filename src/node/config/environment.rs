@@ -3,18 +3,27 @@
 use std::{env, num::NonZeroUsize};
 
 use super::{
-    ConfigError, SettingFlaw,
+    ConfigError,
     arguments::flag_names,
     names::{PREFIX, is_service_link, leading_name, variable_of},
     secret,
+    stray_text::stray_text,
 };
 use crate::util::saved_text::flaw::{self, is_invisible};
 
-/// Returns warnings about suspicious or ignored environment variables, for commands other than `node`.
+/// Refuses variables that would have no effect. A misspelled one could leave a node without its login or its backend.
+pub(super) fn check_variables() -> Result<(), ConfigError> {
+    let problems = unusable_variables();
+    if problems.is_empty() { Ok(()) } else { Err(ConfigError::new(&problems.join(". Also, "))) }
+}
+
+/// Returns warnings about variables, for the operators' commands. These also run beside programs with other variables.
 pub(crate) fn variable_warnings() -> Vec<String> {
-    let flawed = |name| SettingFlaw::of(name, &env::var(variable_of(name)).ok()?);
-    let flaws = ["data-dir", "secret-file", "ops-token"].into_iter().filter_map(flawed);
-    flaws.map(|flaw| flaw.to_string()).chain(ignored_variables()).collect()
+    let flawed = |flag| {
+        let variable = variable_of(flag);
+        Some(format!("{variable} {}", stray_text(flag, &env::var(&variable).ok()?)?))
+    };
+    ["data-dir", "secret-file"].into_iter().filter_map(flawed).chain(unusable_variables()).collect()
 }
 
 /// Returns the log filter from `RUST_LOG`, or the default filter. Also returns a warning if `RUST_LOG` is ignored.
@@ -40,20 +49,20 @@ pub(crate) fn check_worker_threads() -> Result<(), ConfigError> {
     }
 }
 
-/// Returns a warning for each environment variable that looks like a roomraft setting but has no effect.
-pub(super) fn ignored_variables() -> Vec<String> {
+/// Describes each environment variable that looks like a roomraft setting but has no effect.
+fn unusable_variables() -> Vec<String> {
     let known: Vec<_> =
         flag_names().iter().map(|name| variable_of(name)).chain(secret::VARIABLES.map(str::to_owned)).collect();
-    let warnings = env::vars_os().filter_map(|(name, value)| {
+    let problems = env::vars_os().filter_map(|(name, value)| {
         let name = name.to_string_lossy();
         // Variable names are case-insensitive on Windows.
         let name = if cfg!(windows) { name.to_uppercase().into() } else { name };
         if value.to_str().is_none() && secret::VARIABLES.contains(&&*name) {
-            return Some(format!("the variable {name} is ignored: its value is not UTF-8 text"));
+            return Some(format!("the variable {name} is not UTF-8 text: give it another value"));
         }
         unknown(&name, &value.to_string_lossy(), &known)
     });
-    warnings.collect()
+    problems.collect()
 }
 
 fn unknown(name: &str, value: &str, known: &[String]) -> Option<String> {
@@ -65,9 +74,9 @@ fn unknown(name: &str, value: &str, known: &[String]) -> Option<String> {
     }
     let nearest = known.iter().map(|known| (strsim::damerau_levenshtein(known, &canonical), known)).min();
     let hint = match nearest {
-        _ if shown != name => "its name includes a byte order mark, a space or other extra characters".to_owned(),
-        Some((..=3, meant)) => format!("did you mean {meant}?"),
-        _ => "see `roomraft node --help`".to_owned(),
+        _ if shown != name => "remove the byte order mark, space or other extra characters from its name".to_owned(),
+        Some((..=3, meant)) => format!("remove it, or correct it to {meant}"),
+        _ => "remove it, or see `roomraft node --help`".to_owned(),
     };
-    Some(format!("the unknown variable {shown} is ignored: {hint}"))
+    Some(format!("the variable {shown} is unknown: {hint}"))
 }

@@ -53,6 +53,7 @@ pub(crate) fn clap_line(error: &clap::Error) -> String {
         return format!("{body}{place}: it {problem}");
     }
     match error.get(ContextKind::SuggestedArg).or_else(|| error.get(ContextKind::SuggestedSubcommand)) {
+        _ if body.contains("'--secret-verbatim'") => format!("{body}: remove it, and give nothing but the secret"),
         Some(ContextValue::String(similar)) => format!("{body}{place}: did you mean {}?", meant_flag(error, similar)),
         Some(ContextValue::Strings(meant)) if !meant.is_empty() => {
             format!("{body}{place}: did you mean {}?", meant.join(" or "))

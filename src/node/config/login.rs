@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::{ConfigError, NodeArguments, split};
 use crate::{
-    gateway::SignedTokens,
+    gateway::{InvalidKey, SignedTokens},
     util::{changing_files::ChangingFiles, saved_text::shown_path},
 };
 
@@ -29,18 +29,28 @@ pub(crate) enum KeySource {
 pub(super) fn login(given: &NodeArguments) -> Result<Option<Login>, ConfigError> {
     let accepted = |flag, values| match split(values, ',') {
         None => Ok(Vec::new()),
-        Some(_) if given.jwt_key.is_none() => {
-            Err(ConfigError::flag(flag, "given without --jwt-key", "name the key too, or no token is checked"))
-        }
+        Some(_) if given.jwt_key.is_none() && given.jwt_secret_file.is_none() => Err(ConfigError::flag(
+            flag,
+            "given without --jwt-key or --jwt-secret-file",
+            "name the key too, or no token is checked",
+        )),
         Some(values) if values.is_empty() => Err(ConfigError::flag(flag, "empty", "give a value, or leave it out")),
         Some(values) => Ok(values),
     };
     let audiences = accepted("jwt-audience", given.jwt_audience.as_deref())?;
     let issuers = accepted("jwt-issuer", given.jwt_issuer.as_deref())?;
-    let Some(path) = &given.jwt_key else { return Ok(None) };
-    let (tokens, source) = match path.to_str().filter(|text| is_url(text)) {
-        Some(url) => from_url(url, audiences)?,
-        None => from_file(path, audiences)?,
+    let (tokens, source) = match (&given.jwt_key, &given.jwt_secret_file) {
+        (None, None) => return Ok(None),
+        (Some(_), Some(_)) => {
+            return Err(ConfigError::flag("jwt-secret-file", "given beside --jwt-key", "give only one of them"));
+        }
+        (Some(path), None) => match path.to_str().filter(|text| is_url(text)) {
+            Some(url) => from_url(url, audiences)?,
+            None => from_file("jwt-key", path, |key| SignedTokens::for_audiences(key, audiences))?,
+        },
+        (None, Some(path)) => {
+            from_file("jwt-secret-file", path, |secret| Ok(SignedTokens::from_secret(secret)?.issued_for(audiences)))?
+        }
     };
     Ok(Some(Login { tokens: tokens.issued_by(issuers), source }))
 }
@@ -60,8 +70,12 @@ fn from_url(url: &str, audiences: Vec<String>) -> Result<(SignedTokens, KeySourc
     Ok((SignedTokens::without_keys(audiences), KeySource::Url(url.to_owned())))
 }
 
-fn from_file(path: &Path, audiences: Vec<String>) -> Result<(SignedTokens, KeySource), ConfigError> {
-    let refuse = |problem: String| ConfigError::flag("jwt-key", shown_path(path), problem);
+fn from_file(
+    flag: &str,
+    path: &Path,
+    read: impl FnOnce(&[u8]) -> Result<SignedTokens, InvalidKey>,
+) -> Result<(SignedTokens, KeySource), ConfigError> {
+    let refuse = |problem: String| ConfigError::flag(flag, shown_path(path), problem);
     let source = if path.is_file() {
         KeySource::File(path.to_owned(), ChangingFiles::new([path.to_owned()]))
     } else {
@@ -69,6 +83,5 @@ fn from_file(path: &Path, audiences: Vec<String>) -> Result<(SignedTokens, KeySo
     };
     let key = std::fs::read(path)
         .map_err(|error| refuse(format!("cannot be read ({error}): name a file with the key of your login")))?;
-    let tokens = SignedTokens::for_audiences(key, audiences).map_err(|error| refuse(error.to_string()))?;
-    Ok((tokens, source))
+    Ok((read(&key).map_err(|error| refuse(error.to_string()))?, source))
 }

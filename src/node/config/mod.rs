@@ -1,9 +1,11 @@
 //! Node configuration. In order of precedence: flags, environment variables, the TOML file, defaults.
 //!
 //! Each error is a [`ConfigError`]: one line that names the flag or key and how to fix it. This module
-//! reads the TOML file, scripts, secrets, keys and Redis's PEM files, and looks at the folder of `--serve`. It opens no other files and no sockets.
+//! reads the TOML file, scripts, secrets, keys and Redis's PEM files, and looks at the folder of `--serve` and the
+//! data directory. It opens no other files and no sockets.
 
 mod arguments;
+mod data_dir;
 mod dev;
 mod environment;
 mod error;
@@ -23,7 +25,7 @@ mod script_outline;
 mod script_spec;
 mod secret;
 mod served_folder;
-mod setting_flaw;
+mod stray_text;
 mod unused;
 mod values;
 mod webhook;
@@ -31,13 +33,14 @@ mod webhook;
 use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv4Addr, SocketAddr},
-    path::{Path, PathBuf},
+    path::PathBuf,
     str::FromStr,
     time::Duration,
 };
 
 pub(crate) use self::{
     arguments::NodeArguments,
+    data_dir::has_raft_node,
     dev::DevArguments,
     environment::{check_worker_threads, log_filter, variable_warnings},
     error::{ConfigError, clap_line, one_line},
@@ -47,15 +50,16 @@ pub(crate) use self::{
     rooms::{BuiltIn, RoomSpec, room},
     script_spec::ScriptSpec,
     secret::{is_from_command_line, ops_token, secret},
-    setting_flaw::SettingFlaw,
+    stray_text::stray_text,
     values::host_port,
     webhook::WebhookConfig,
 };
 use self::{
+    data_dir::{data_dir, raft_data_dir},
     findings::Findings,
     rooms::rooms,
     served_folder::served_folder,
-    values::{RedisUrl, choice, number, parsed, parsed_or_default, player_data_share, socket, time},
+    values::{choice, number, parsed, parsed_or_default, player_data_share, socket, time},
 };
 use crate::{
     adapter::MemoryOptions,
@@ -83,7 +87,7 @@ pub(crate) struct NodeConfig {
     pub(crate) served_folder: Option<PathBuf>,
     /// Maximum number of rooms that one IP address may create; `None` uses the gateway's default.
     pub(crate) rooms_per_address: Option<usize>,
-    /// Options for relaying players between servers; `None` if players are always redirected.
+    /// Options for relaying players between servers; `None` on the memory backend.
     pub(crate) relay: Option<RelayOptions>,
     pub(crate) own_address: OwnAddress,
     /// Whether witnesses watch this process, so that its rooms fail over as soon as it exits.
@@ -110,8 +114,6 @@ pub(crate) struct NodeConfig {
     pub(crate) webhook: Option<WebhookConfig>,
     /// The cluster secret's file and its change detector, if the secret comes from a regular file.
     secret_file: Option<(PathBuf, ChangingFiles)>,
-    /// Whether to use the secret exactly as written, even if it seems to contain a mistake such as stray quotes.
-    pub(crate) secret_verbatim: bool,
     /// JWT authentication of players, used unless the game provides its own.
     pub(crate) login: Option<Login>,
     /// Whether a device's secret is a login too.
@@ -156,11 +158,12 @@ impl NodeConfig {
     /// Merges the flags with the `--config` file, if any, and validates the result. `seats` is the capacity of the
     /// game's largest room type, or 0 if the program defines no room types.
     pub(crate) fn load(flags: NodeArguments, seats: u32) -> Result<Self, ConfigError> {
-        let mut findings = Findings::new(&flags);
+        environment::check_variables()?;
+        stray_text::check(&flags)?;
+        let mut findings = Findings::default();
         let file = flags.config.clone();
         let given = if flags.dev.is_some() { dev::settings(flags, &mut findings.warnings) } else { merged(flags) };
         let config = given.and_then(|given| {
-            findings.check_merged(&given);
             let config = if seats == 0 {
                 Self::checked(&given, 1, findings.clone())?
             } else {
@@ -172,10 +175,15 @@ impl NodeConfig {
     }
 
     /// Builds the configuration with a game's defaults. The built-in room is served only if `--room` is given. The
-    /// memory backend is used unless a cluster setting is given.
+    /// memory backend is used unless a cluster setting or a data directory is given.
     fn for_game(mut given: NodeArguments, seats: u32, findings: Findings) -> Result<Self, ConfigError> {
         let has_cluster = given.peers.is_some() || given.ca.is_some() || secret::is_given(given.secret_file.as_deref());
         if given.adapter.is_none() && !has_cluster {
+            if given.data_dir.is_some() {
+                let fix = "make one with `roomraft cert secret > FILE`, and give it as --secret-file. If rooms need not \
+                           outlive this process, or the game has its own adapter, set --adapter memory";
+                return Err(ConfigError::flag("data-dir", "keeping rooms there needs a cluster secret", fix));
+            }
             given.adapter = Some("memory".to_owned());
         }
         let mut config = Self::checked(&given, seats, findings)?;
@@ -225,8 +233,8 @@ impl NodeConfig {
         }
         let backend = backend(given, &server_id, &mut findings)?;
         let relay = relay(given, &backend)?;
-        let fast_failover = findings.check_fast_failover(given, &backend, relay.is_some());
-        findings.warnings.extend(unused::warnings(given, &backend, relay.is_some()));
+        let fast_failover = given.fast_failover == Some(true) && relay.is_some();
+        findings.warnings.extend(unused::warnings(given, &backend));
         if given.player_data_bytes_max.is_none() {
             let snapshot = match &backend {
                 Backend::Raft(config, _) => config.snapshots.room_bytes_max,
@@ -260,11 +268,10 @@ impl NodeConfig {
             format_max: Format::up_to(number("format-max", given.format_max, Format::NEWEST.number(), 5..=99)?),
             store_quota_bytes: store_quota(given.store_quota_bytes)?,
             accepts_no_aof: given.redis_accept_no_aof.unwrap_or(false),
-            ops_token: ops_token(),
-            backend_key: secret::backend_key(),
+            ops_token: ops_token()?,
+            backend_key: secret::backend_key()?,
             webhook: webhook::webhook(given.webhook.as_deref())?,
             secret_file,
-            secret_verbatim: given.secret_verbatim.unwrap_or(false),
             login: login::login(given)?,
             has_guests: given.guests.unwrap_or(false),
             dev: given.dev,
@@ -276,16 +283,15 @@ impl NodeConfig {
 /// Fuzzing entry point: parses `bytes` as a configuration file and validates it for the memory backend.
 #[cfg(feature = "internals")]
 pub(crate) fn decode(bytes: &[u8]) -> Option<Vec<u8>> {
-    let given =
-        file::merge(&NodeArguments::default(), Path::new("node.toml"), std::str::from_utf8(bytes).ok()?).ok()?;
+    let given = file::merge(&NodeArguments::default(), "node.toml".as_ref(), std::str::from_utf8(bytes).ok()?).ok()?;
     let backend = Some("memory".to_owned());
     NodeConfig::checked(&NodeArguments { adapter: backend, ..given }, 1, Findings::default()).ok().and(None)
 }
 
 fn merged(flags: NodeArguments) -> Result<NodeArguments, ConfigError> {
     let mut given = file::merge_named(flags)?;
-    // A Redis URL implies `--adapter redis`. Otherwise each server would form its own one-node cluster.
-    if given.adapter.is_none() && given.redis_url.iter().flatten().any(RedisUrl::is_given) {
+    // A Redis URL implies `--adapter redis`. So does an empty one, or each server would form a cluster of its own.
+    if given.adapter.is_none() && given.redis_url.is_some() {
         given.adapter = Some("redis".to_owned());
     }
     Ok(given)
@@ -333,16 +339,15 @@ fn gateway(given: &NodeArguments) -> Result<GatewayConfig, ConfigError> {
     Ok(config)
 }
 
-/// Builds the relay options. Returns `None` on the memory backend, which has only one server, and on Redis if there is
-/// no secret to authenticate peers.
+/// Builds the relay options. Returns `None` on the memory backend, which has only one server.
 fn relay(given: &NodeArguments, backend: &Backend) -> Result<Option<RelayOptions>, ConfigError> {
     let security = match backend {
         Backend::Memory(_) => return Ok(None),
         Backend::Raft(config, _) => config.security.clone(),
-        Backend::Redis(..) => match secret(given.secret_file.as_deref())? {
-            Some(secret) => ClusterSecurity::Secret(secret),
-            None => return Ok(None),
-        },
+        Backend::Redis(..) => ClusterSecurity::Secret(secret(given.secret_file.as_deref())?.ok_or_else(|| {
+            let problem = "missing on the redis adapter, whose servers need it to keep copies of each other's rooms";
+            ConfigError::flag("secret-file", problem, "make one with `roomraft cert secret > FILE`, for all servers")
+        })?),
     };
     let listen = socket("listen", given.listen.as_deref(), loopback(0))?;
     let mut listen = socket("relay", given.relay.as_deref(), SocketAddr::new(listen.ip(), 0))?;
@@ -411,10 +416,13 @@ fn raft(given: &NodeArguments, server_id: &ServerId) -> Result<RaftConfig, Confi
         return Err(ConfigError::new(&format!("--adapter: {reason}, or --adapter memory or redis")));
     }
     let security = security(given)?;
-    let mut config = RaftConfig::new(server_id.clone(), data_dir(given, server_id)?, security);
+    let mut config = RaftConfig::new(server_id.clone(), raft_data_dir(given, server_id)?, security);
     config.listen = socket("listen", given.listen.as_deref(), config.listen)?;
     config.advertise = given.advertise.as_deref().map(|address| host_port("advertise", address)).transpose()?;
     let peers = split(given.peers.as_deref(), ',').unwrap_or_default();
+    if given.peers.is_some() && peers.is_empty() {
+        return Err(ConfigError::flag("peers", "empty", "list the nodes, or remove the setting for a cluster of one"));
+    }
     config.peers = peers.iter().map(|peer| host_port("peers", peer)).collect::<Result<_, _>>()?;
     let expect = given.bootstrap_expect.map(|count| number("bootstrap-expect", Some(count), 0, 1..=99));
     config.bootstrap_expect = expect.transpose()?;
@@ -456,18 +464,6 @@ fn raft_timing(given: &NodeArguments, timing: &mut RaftTiming) -> Result<(), Con
     let install = given.install_snapshot_timeout_ms;
     timing.install_snapshot = time("install-snapshot-timeout-ms", install, timing.install_snapshot, 1..=HOUR_MS)?;
     Ok(())
-}
-
-fn data_dir(given: &NodeArguments, server_id: &ServerId) -> Result<PathBuf, ConfigError> {
-    if let Some(folder) = &given.data_dir {
-        return Ok(folder.clone());
-    }
-    let name = server_id.as_str();
-    if name.starts_with('.') || name.contains(['/', '\\']) {
-        let problem = format!("the server id {name:?} cannot be a folder's name");
-        return Err(ConfigError::flag("data-dir", problem, "name a folder"));
-    }
-    Ok(Path::new("roomraft-data").join(name))
 }
 
 fn security(given: &NodeArguments) -> Result<ClusterSecurity, ConfigError> {

@@ -19,15 +19,16 @@ pub(super) fn redis(given: &NodeArguments, findings: &mut Findings) -> Result<Re
     let urls = given.redis_url.iter().flatten().flat_map(|url| url.0.split(',')).map(str::trim);
     let urls: Vec<String> = urls.filter(|url| !url.is_empty()).map(str::to_owned).collect();
     if urls.is_empty() {
-        let fix = "give one such as redis://127.0.0.1:6379, best as the variable ROOMRAFT_REDIS_URL";
-        return Err(ConfigError::flag("redis-url", "missing on the redis adapter", fix));
+        let fix =
+            "give one such as redis://127.0.0.1:6379, best as the variable ROOMRAFT_REDIS_URL, or remove the setting";
+        return Err(ConfigError::flag("redis-url", "empty or missing", fix));
     }
     if let Some(problem) = redis_urls_problem(&urls) {
         return Err(ConfigError::new(&format!("--redis-url: {problem}")));
     }
     let mut options = RedisOptions::new(urls);
     options.user.clone_from(&given.redis_user);
-    options.password = redis_password(given.redis_password_file.as_deref(), &mut findings.warnings)?;
+    options.password = redis_password(given.redis_password_file.as_deref())?;
     options.tls = tls(given, findings)?;
     options.prefix = name("redis-prefix", given.redis_prefix.as_deref(), options.prefix)?;
     options.channel = name("redis-channel", given.redis_channel.as_deref(), options.channel)?;

@@ -2,7 +2,7 @@
 
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
-use super::{ConfigError, Findings, NodeArguments, SettingFlaw, merged, redis::redis};
+use super::{ConfigError, Findings, NodeArguments, merged, redis::redis, stray_text::check};
 use crate::redis::RedisOptions;
 
 /// The flags of `node` that `RedisArguments` accepts in addition to the `--redis-*` flags.
@@ -16,9 +16,7 @@ pub(crate) struct RedisArguments(Box<NodeArguments>);
 impl RedisArguments {
     /// Builds the Redis options for a new registry, and returns them with any configuration warnings.
     pub(crate) fn options(&self) -> Result<(RedisOptions, Vec<String>), ConfigError> {
-        if let Some(flaw) = SettingFlaw::in_arguments(&self.0).first() {
-            return Err(ConfigError::new(&flaw.refusal()));
-        }
+        check(&self.0)?;
         let mut findings = Findings::default();
         let options = redis(&merged(NodeArguments::clone(&self.0))?, &mut findings)?;
         Ok((options, findings.warnings))

@@ -9,7 +9,7 @@ use super::ConfigError;
 use crate::{
     quic::{ClusterSecret, SecretError},
     util::saved_text::{
-        flaw::{of_secret_line, of_setting},
+        flaw::{of_secret, of_setting},
         text_file,
     },
 };
@@ -39,10 +39,7 @@ pub(crate) fn secret(file: Option<&Path>) -> Result<Option<ClusterSecret>, Confi
         (None, Some(text)) => (SECRET_VARIABLE, text),
         (None, None) => return Ok(None),
     };
-    ClusterSecret::parse(&text).map(Some).map_err(|error| match ClusterSecret::flaw_in(&text) {
-        Some(flaw) => ConfigError::new(&format!("{source}: {flaw}: give nothing but the secret")),
-        None => ConfigError::new(&format!("{source}: {error}")),
-    })
+    ClusterSecret::parse(&text).map(Some).map_err(|error| ConfigError::new(&format!("{source}: {error}")))
 }
 
 fn secret_text(path: &Path) -> Result<String, ConfigError> {
@@ -55,17 +52,24 @@ fn secret_text(path: &Path) -> Result<String, ConfigError> {
     })
 }
 
-/// Whether a secret is configured. Does not read the file, which may be a pipe that can be read only once.
+/// Whether a secret is asked for, even by an empty variable. Does not read the file, which may be a pipe.
 pub(super) fn is_given(file: Option<&Path>) -> bool {
-    file.is_some() || variable(SECRET_VARIABLE).is_some()
+    file.is_some() || std::env::var_os(SECRET_VARIABLE).is_some()
 }
 
-pub(super) fn backend_key() -> Option<String> {
-    variable(BACKEND_KEY_VARIABLE).map(|key| key.trim().to_owned())
+pub(super) fn backend_key() -> Result<Option<String>, ConfigError> {
+    token(BACKEND_KEY_VARIABLE)
 }
 
-pub(crate) fn ops_token() -> Option<String> {
-    variable(OPS_TOKEN_VARIABLE).map(|token| token.trim().to_owned())
+pub(crate) fn ops_token() -> Result<Option<String>, ConfigError> {
+    token(OPS_TOKEN_VARIABLE)
+}
+
+fn token(name: &str) -> Result<Option<String>, ConfigError> {
+    let Some(token) = variable(name) else { return Ok(None) };
+    let Some((_, problem)) = of_secret(&token) else { return Ok(Some(token.trim().to_owned())) };
+    let fix = "give nothing but the value, on all nodes and in the programs that send it";
+    Err(ConfigError::new(&format!("{name} {problem}: {fix}")))
 }
 
 /// Whether `secret_file` came from the command line rather than the environment.
@@ -74,10 +78,8 @@ pub(crate) fn is_from_command_line(secret_file: Option<&Path>) -> bool {
 }
 
 /// Reads the Redis password from `file` if given, otherwise from the environment. Returns `None` if neither is set.
-///
-/// A suspicious password only causes a warning, because Redis may be configured with the same text.
-pub(super) fn redis_password(file: Option<&Path>, warnings: &mut Vec<String>) -> Result<Option<String>, ConfigError> {
-    let (source, password, flaw) = match (file, variable(REDIS_PASSWORD_VARIABLE)) {
+pub(super) fn redis_password(file: Option<&Path>) -> Result<Option<String>, ConfigError> {
+    let (source, password) = match (file, variable(REDIS_PASSWORD_VARIABLE)) {
         (Some(path), _) => {
             let refuse = |problem| {
                 ConfigError::flag("redis-password-file", problem, "name a file whose first line is the password")
@@ -85,16 +87,17 @@ pub(super) fn redis_password(file: Option<&Path>, warnings: &mut Vec<String>) ->
             let text = text_file::read(path).map_err(refuse)?;
             let line = text.lines().find(|line| !line.is_empty());
             let line = line.ok_or_else(|| refuse(format!("{} holds no password", path.display())))?;
-            (path.display().to_string(), line.to_owned(), of_secret_line(line, text.split_whitespace().count() == 1))
+            ("--redis-password-file", line.to_owned())
         }
-        (None, Some(password)) => (REDIS_PASSWORD_VARIABLE.to_owned(), password, None),
+        (None, Some(password)) => (REDIS_PASSWORD_VARIABLE, password),
         (None, None) => return Ok(None),
     };
-    if let Some(flaw) = of_setting(&password).or(flaw) {
-        warnings
-            .push(format!("the Redis password in {source} {flaw}: if Redis refuses it, give nothing but the password"));
-    }
-    Ok(Some(password))
+    // A password is not trimmed.
+    let Some(problem) = of_setting(&password).or_else(|| Some(of_secret(&password)?.1)) else {
+        return Ok(Some(password));
+    };
+    let fix = "give nothing but the password. If Redis has exactly this one, put it into the URL, percent-encoded";
+    Err(ConfigError::new(&format!("the password in {source} {problem}: {fix}")))
 }
 
 /// Reads an environment variable. Returns `None` if it is unset or blank.

@@ -26,6 +26,7 @@ pub(super) fn served_folder(
         ("key", given.key.as_deref()),
         ("gateway-tls-key", given.gateway_tls_key.as_deref()),
         ("jwt-key", given.jwt_key.as_deref().filter(|path| path.exists())),
+        ("jwt-secret-file", given.jwt_secret_file.as_deref()),
         ("redis-key", given.redis_key.as_deref()),
         ("redis-password-file", given.redis_password_file.as_deref()),
         ("config", config),

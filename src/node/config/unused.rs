@@ -24,9 +24,9 @@ const RAFT: [&str; 18] = [
 ];
 /// Besides those that begin with `redis-`.
 const REDIS: [&str; 2] = ["room-ttl-ms", "snapshot-ttl-ms"];
-const RELAY: [&str; 3] = ["listen", "advertise", "relay"];
+const CLUSTER: [&str; 6] = ["listen", "advertise", "relay", "fast-failover", "data-dir", "secret-file"];
 
-pub(super) fn warnings(given: &NodeArguments, backend: &Backend, has_relay: bool) -> Vec<String> {
+pub(super) fn warnings(given: &NodeArguments, backend: &Backend) -> Vec<String> {
     let name = match backend {
         Backend::Raft(..) => "raft",
         Backend::Memory(_) => "memory",
@@ -34,18 +34,17 @@ pub(super) fn warnings(given: &NodeArguments, backend: &Backend, has_relay: bool
     };
     // `dev` chooses these settings itself.
     let flags = given_values(given).ok().filter(|_| given.dev.is_none()).unwrap_or_default();
-    let unused = flags.keys().filter(|flag| !applies(flag, name, has_relay));
+    let unused = flags.keys().filter(|flag| !applies(flag, name));
     unused.map(|flag| format!("--{flag} has no effect on the {name} backend{}", advice(flag, name))).collect()
 }
 
-fn applies(flag: &str, backend: &str, has_relay: bool) -> bool {
+fn applies(flag: &str, backend: &str) -> bool {
     match flag {
         "ttl-check-interval-ms" => backend == "memory",
         "server-ttl-ms" => backend != "raft",
-        "data-dir" | "secret-file" => backend != "memory",
         _ if RAFT.contains(&flag) => backend == "raft",
         _ if REDIS.contains(&flag) || flag.starts_with("redis-") => backend == "redis",
-        _ => has_relay || !RELAY.contains(&flag),
+        _ => backend != "memory" || !CLUSTER.contains(&flag),
     }
 }
 
@@ -55,7 +54,6 @@ fn advice(flag: &str, backend: &str) -> &'static str {
         ("server-ttl-ms", _) => ": set --lease-ms",
         ("data-dir", _) => ": to keep rooms there, run on raft, which needs a cluster secret (--secret-file)",
         ("ca" | "cert" | "key", "redis") => ": servers know each other by a cluster secret (--secret-file)",
-        ("listen" | "advertise" | "relay", "redis") => " without a cluster secret (--secret-file)",
         _ => "",
     }
 }
@@ -69,13 +67,8 @@ mod tests {
     #[test]
     fn listed_flags_exist() {
         let command = NodeArguments::augment_args(Command::new("node"));
-        for flag in RAFT.iter().chain(&REDIS).chain(&RELAY) {
+        for flag in RAFT.iter().chain(&REDIS).chain(&CLUSTER) {
             assert!(command.get_arguments().any(|argument| argument.get_long() == Some(flag)), "{flag}");
         }
-    }
-
-    #[test]
-    fn own_address_applies_on_redis_only_with_a_relay() {
-        assert!(applies("listen", "redis", true) && !applies("listen", "redis", false));
     }
 }

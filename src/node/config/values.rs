@@ -119,13 +119,6 @@ where
 #[serde(transparent)]
 pub(crate) struct RedisUrl(pub(super) String);
 
-impl RedisUrl {
-    /// Whether the URL is set. A blank value counts as unset.
-    pub(super) fn is_given(&self) -> bool {
-        !self.0.trim().is_empty()
-    }
-}
-
 impl From<String> for RedisUrl {
     fn from(text: String) -> Self {
         Self(text)

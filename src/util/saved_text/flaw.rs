@@ -6,9 +6,13 @@ const TRAILING_COMMENT: &str = "ends with a comment, which counts as part of the
 pub(crate) const ASSIGNMENT: &str = "begins with a variable name, which counts as part of the value";
 pub(crate) const UNEXPANDED: &str = "has shell syntax ($ or ~) that was not expanded";
 
-/// Describes a likely mistake in one line of a secret or password file, if any. Set `is_only_word` if the whole file is
-/// one word; the line is then not treated as a comment.
-pub(crate) fn of_secret_line(line: &str, is_only_word: bool) -> Option<&'static str> {
+/// The check of every secret, token and password. Returns the first line that has stray text, counted from 1.
+pub(crate) fn of_secret(text: &str) -> Option<(usize, &'static str)> {
+    let is_only_word = text.split_whitespace().count() == 1;
+    (1..).zip(text.lines()).find_map(|(number, line)| Some((number, of_secret_line(line.trim(), is_only_word)?)))
+}
+
+fn of_secret_line(line: &str, is_only_word: bool) -> Option<&'static str> {
     let visible = line.trim_start_matches('\u{feff}');
     // Avoid false positives: a generated password may begin with `#`, and base64 may begin with `//`.
     if !is_only_word && ["#", ";", "// "].iter().any(|mark| visible.starts_with(mark)) {
@@ -35,16 +39,6 @@ pub(crate) fn of_setting(value: &str) -> Option<&'static str> {
         Some("has brackets and quotes, which count as part of the value")
     } else {
         of_value(value)
-    }
-}
-
-/// Detects `$NAME` or ` #comment` inside a value. Either may be intentional.
-pub(crate) fn possible_in_setting(value: &str) -> Option<&'static str> {
-    let has = |mark: &str, next: fn(char) -> bool| value.split(mark).skip(1).any(|rest| rest.starts_with(next));
-    if has("$", |c| c.is_ascii_uppercase() || c == '_') {
-        Some(UNEXPANDED)
-    } else {
-        (has(" #", char::is_alphabetic) || has("\t#", char::is_alphabetic)).then_some(TRAILING_COMMENT)
     }
 }
 
@@ -85,4 +79,35 @@ fn is_assignment(line: &str) -> bool {
     let is_key = name.to_lowercase().contains("secret") && !name.contains(' ');
     let is_base64_padding = value.chars().all(|c| c == '=');
     (is_variable(name) || is_key) && !is_base64_padding
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn malformed_secret_is_reported_with_cause_and_line() {
+        for (text, line, cause) in [
+            ("${CLUSTER_SECRET}", 1, "not expanded"),
+            ("# production\nk3y", 1, "is a comment"),
+            ("k3y\r\n\r\n#production", 3, "is a comment"),
+            ("k3y # production", 1, "ends with a comment"),
+            ("\u{feff}k3y", 1, "byte order mark"),
+            ("k3y\u{200b}", 1, "invisible"),
+            ("k3y\0", 1, "invisible"),
+            ("'k3y'", 1, "quotes"),
+            ("export ROOMRAFT_SECRET=k3y", 1, "variable name"),
+            ("secret: k3y", 1, "variable name"),
+        ] {
+            assert!(of_secret(text).is_some_and(|found| found.0 == line && found.1.contains(cause)), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn generated_passwords_and_phrases_have_no_flaw() {
+        let passwords = ["#k3y!", "x$Y9 #z", "#x${9\n", "//k3y==\nold", "KEYS====", "k3y=x\""];
+        for text in passwords.into_iter().chain([" k3y \r\nold\n", "our secret is: long"]) {
+            assert_eq!(of_secret(text), None, "{text:?}");
+        }
+    }
 }

@@ -1,12 +1,10 @@
 //! Handles secrets, keys, certificates and settings that editors, shells or env files have mangled.
 //!
-//! PEM text is repaired (`pem`, `encoded`). Flaws in secrets and settings are only reported (`flaw`, `secret_flaw`),
-//! since a running cluster may depend on the exact value.
+//! PEM text is repaired (`pem`). Secrets and settings are refused and never cleaned (`flaw`): without its byte order
+//! mark a secret is another secret, and without its carriage return a path is another folder.
 
-pub(crate) mod encoded;
 pub(crate) mod flaw;
 pub(crate) mod pem;
-pub(crate) mod secret_flaw;
 pub(crate) mod text_file;
 
 use std::path::Path;
@@ -16,14 +14,14 @@ pub(crate) fn normalize(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).replace(['\0', '\u{feff}', '\u{200b}', char::REPLACEMENT_CHARACTER], "")
 }
 
-pub(crate) fn without_comments(text: &str) -> String {
+fn without_comments(text: &str) -> String {
     // Two slashes alone do not mark a comment, because a line of base64 may begin with them.
     let is_comment = |line: &str| ["#", ";", "// ", "//--"].iter().any(|mark| line.trim_start().starts_with(mark));
     text.split_inclusive(['\n', '\r']).filter(|line| !is_comment(line)).collect()
 }
 
 /// Undoes the escapes of JSON strings and env files.
-pub(crate) fn unescape(text: &str) -> String {
+fn unescape(text: &str) -> String {
     text.replace("\\n", "\n").replace("\\r", "\n").replace('\\', "")
 }
 

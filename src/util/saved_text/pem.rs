@@ -56,7 +56,8 @@ pub(crate) fn certificate_count(bytes: &[u8]) -> usize {
     count("BEGIN").max(count("END"))
 }
 
-fn repair(bytes: &[u8]) -> String {
+/// Puts each marker on a line of its own, and drops comments.
+pub(crate) fn repair(bytes: &[u8]) -> String {
     let text = unescape(&without_comments(&normalize(bytes))).replace('\u{a0}', " ");
     text.split(['\n', '\r']).map(|line| markers_on_own_lines(line.trim()) + "\n").collect()
 }

@@ -47,7 +47,9 @@ async fn whole_programs_do_what_their_pages_say() {
     };
     let mut node_of = |sample: &Sample, code: &str| {
         let name = programs.add(code, &sample.dependencies);
-        Node::new(folder.path(), &name).with_variable("SAMPLE", &name).with_game(&folder.path().join("samples"))
+        let mut node = Node::new(folder.path(), &name);
+        node.data_dir.clear();
+        node.with_variable("SAMPLE", &name).with_game(&folder.path().join("samples"))
     };
 
     let (counter, client) = (take("room::<Counter>"), take("Lobby::new"));

@@ -142,7 +142,7 @@ async fn a_player_logs_in(runtime: Runtime) {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let (file, secret) = (folder.path().join("key"), "a secret of this test, and long enough");
     fs::write(&file, secret).expect("written");
-    let flags = ["--adapter", "memory", "--guests", "--jwt-key", file.to_str().expect("text")];
+    let flags = ["--adapter", "memory", "--guests", "--jwt-secret-file", file.to_str().expect("text")];
     let mut node = Node::new(folder.path(), "s1").with(&flags);
     node.start();
     node.ready().await;

@@ -123,9 +123,18 @@ async fn a_player_in_godot_logs_in_over_tls() {
     let (folder, certificate) = (tempfile::tempdir().expect("a throwaway folder"), SelfSigned::generate());
     let (file, secret) = (folder.path().join("key"), "a secret of this test, and long enough");
     fs::write(&file, secret).expect("written");
-    let [jwt_key, cert, key] = [&file, &certificate.file, &certificate.key].map(|path| path.to_str().expect("text"));
-    let flags =
-        ["--adapter", "memory", "--guests", "--jwt-key", jwt_key, "--gateway-tls-cert", cert, "--gateway-tls-key", key];
+    let [jwt_secret, cert, key] = [&file, &certificate.file, &certificate.key].map(|path| path.to_str().expect("text"));
+    let flags = [
+        "--adapter",
+        "memory",
+        "--guests",
+        "--jwt-secret-file",
+        jwt_secret,
+        "--gateway-tls-cert",
+        cert,
+        "--gateway-tls-key",
+        key,
+    ];
     let mut node = Node::new(folder.path(), "s1").with(&flags);
     node.start();
     node.ready().await;

@@ -37,7 +37,7 @@ test("generated plays with a restart and a restore go the same way in the kit an
 })
 
 async function compare(context, stepsOf, settings = "") {
-  const flags = ["--room", `probe=${fileURLToPath(new URL("probe.js", import.meta.url))}${settings}`, "--jwt-key", `${folder}/key`]
+  const flags = ["--room", `probe=${fileURLToPath(new URL("probe.js", import.meta.url))}${settings}`, "--jwt-secret-file", `${folder}/key`]
   const plays = []
   for (let seed = 1; seed <= PLAYS; seed++) plays.push(await playInKit(context, flags, stepsOf(seed)))
 

@@ -1,38 +1,39 @@
 //! Public keys in JSON: a JWK or a key set (RFC 7517), or PEM texts by key id, as Firebase publishes them.
 
-use serde_json::{Deserializer, Map, Value};
+use base64::{
+    Engine,
+    alphabet::URL_SAFE,
+    engine::{GeneralPurpose, general_purpose::NO_PAD},
+};
+use jsonwebtoken::{
+    Algorithm::{ES256, ES384, EdDSA},
+    DecodingKey,
+    jwk::Jwk,
+};
+use serde_json::{Map, Value, json};
 
-use super::{DAMAGED, Key, KeyFile, PRIVATE, UNSUPPORTED, algorithm};
-use crate::util::saved_text::{self, encoded};
+use super::{Key, KeyFile, MODULUS_BYTES, NO_KEY, PRIVATE, RSA, UNSUPPORTED, algorithm, pem};
 
-/// Substrings that identify a JWK or key set, even in invalid JSON.
-const MARKS: &[&str] = &["\"kty\"", "\"keys\"", "\"kty\\\"", "'kty'", " kty:", "{kty:", "kty: ", "\"AQAB\""];
+const BASE64: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));
 
-/// Parses public keys from JSON. Returns `None` if the text does not look like a JSON key or key set.
-pub(super) fn keys(text: &str) -> Option<Result<KeyFile, String>> {
-    let value = first_value(&saved_text::without_comments(text));
-    if !MARKS.iter().any(|mark| text.contains(mark)) {
-        return pem_by_id(value.ok()?.as_object()?);
-    }
-    let value = value.map_err(|error| format!("it looks like a JWK or key set, but is not valid JSON ({error})"));
-    Some(value.and_then(|value| match value.get("keys").unwrap_or(&value) {
+pub(super) fn keys(text: &str) -> Result<KeyFile, String> {
+    let value: Value = serde_json::from_str(text).map_err(|error| format!("it is not valid JSON ({error})"))?;
+    match value.get("keys").unwrap_or(&value) {
         Value::Array(keys) if keys.iter().any(is_private) => Err(PRIVATE.to_owned()),
         Value::Array(keys) => set(keys.iter().map(jwk)),
         key if is_private(key) => Err(PRIVATE.to_owned()),
-        key => jwk(key).map(KeyFile::single),
-    }))
-}
-
-/// Parses the first JSON value, ignoring surrounding text such as quotes or a variable name.
-fn first_value(text: &str) -> serde_json::Result<Value> {
-    let json = &text[text.find(['{', '[']).unwrap_or(0)..];
-    serde::Deserialize::deserialize(&mut Deserializer::from_str(json))
+        key if key["kty"].is_string() => jwk(key).map(KeyFile::single),
+        key if key["jwks_uri"].is_string() => {
+            Err("it is an OpenID configuration: use the key set that its jwks_uri names".to_owned())
+        }
+        other => other.as_object().and_then(pem_by_id).unwrap_or_else(|| Err(NO_KEY.to_owned())),
+    }
 }
 
 fn pem_by_id(object: &Map<String, Value>) -> Option<Result<KeyFile, String>> {
     let is_pem = |value: &Value| value.as_str().is_some_and(|text| text.starts_with("-----BEGIN"));
-    let key = |(id, pem): (&String, &Value)| {
-        let key = pem.as_str().and_then(KeyFile::pem).ok_or(DAMAGED)??.keys.pop().ok_or(DAMAGED)?;
+    let key = |(id, text): (&String, &Value)| {
+        let key = pem::keys(text.as_str().unwrap_or_default().as_bytes())?.keys.into_iter().next().ok_or(NO_KEY)?;
         Ok(Key { id: Some(id.clone()), ..key })
     };
     (!object.is_empty() && object.values().all(is_pem)).then(|| set(object.iter().map(key)))
@@ -53,7 +54,7 @@ fn set(entries: impl Iterator<Item = Result<Key, String>>) -> Result<KeyFile, St
     }
     let warning =
         problem.map(|_| "some keys of the login's key set are skipped: for encryption, unsupported or damaged");
-    Ok(KeyFile { keys, is_set: true, warning: warning.map(str::to_owned) })
+    Ok(KeyFile { keys, is_set: true, warning })
 }
 
 fn is_private(jwk: &Value) -> bool {
@@ -65,15 +66,25 @@ fn jwk(jwk: &Value) -> Result<Key, String> {
         return Err("the JWK is for encryption, not for signatures".to_owned());
     }
     let field = |name| jwk[name].as_str().ok_or_else(|| format!("the JWK has no {name:?}"));
-    let bytes = |name| encoded::base64(field(name)?).ok_or_else(|| format!("the JWK's {name:?} is not base64"));
-    let mut key = match field("kty")? {
-        "RSA" => Key::rsa(&bytes("n")?, &bytes("e")?),
-        // The leading byte 4 marks an uncompressed point (SEC 1, 2.3.3).
-        "EC" => Key::on_curve(field("crv")?, &[vec![4], bytes("x")?, bytes("y")?].concat()),
-        "OKP" => Key::on_curve(field("crv")?, &bytes("x")?),
-        "oct" => Err("the JWK holds a shared secret: give the secret itself, as text".to_owned()),
-        _ => Err(UNSUPPORTED.to_owned()),
-    }?;
+    // `jsonwebtoken` and ring refuse what some providers publish: padding, leading zeros, and the alg Ed25519.
+    let mut plain = json!({ "kty": field("kty")?, "crv": jwk["crv"] });
+    let mut length = |name| {
+        let text = field(name)?.trim_end_matches('=').replace('+', "-").replace('/', "_");
+        let bytes = BASE64.decode(text).map_err(|_| format!("the JWK's {name:?} is not base64"))?;
+        let bytes: Vec<_> = bytes.into_iter().skip_while(|byte| jwk["kty"] == "RSA" && *byte == 0).collect();
+        plain[name] = BASE64.encode(&bytes).into();
+        Ok::<_, String>(bytes.len())
+    };
+    let algorithms = match (field("kty")?, jwk["crv"].as_str()) {
+        ("RSA", _) if MODULUS_BYTES.contains(&length("n")?) && length("e")? > 0 => RSA,
+        ("EC", Some("P-256")) if (length("x")?, length("y")?) == (32, 32) => &[ES256],
+        ("EC", Some("P-384")) if (length("x")?, length("y")?) == (48, 48) => &[ES384],
+        ("OKP", Some("Ed25519")) if length("x")? == 32 => &[EdDSA],
+        ("oct", _) => return Err("the JWK holds a shared secret: give it as text to --jwt-secret-file".to_owned()),
+        _ => return Err(UNSUPPORTED.to_owned()),
+    };
+    let verifier = serde_json::from_value::<Jwk>(plain).ok().and_then(|plain| DecodingKey::from_jwk(&plain).ok());
+    let mut key = Key::new(verifier.ok_or(UNSUPPORTED)?, algorithms);
     if let Ok(name) = field("alg") {
         let named = algorithm(name).filter(|algorithm| key.algorithms.contains(algorithm));
         key.algorithms = vec![named.ok_or("the JWK's \"alg\" is not a supported signature algorithm for its key")?];

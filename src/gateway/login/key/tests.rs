@@ -2,8 +2,7 @@ use base64::{
     Engine,
     engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
 };
-use jsonwebtoken::{EncodingKey, crypto};
-use proptest::{collection::vec, prelude::*};
+use jsonwebtoken::{Algorithm::ES256, EncodingKey, crypto};
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
 
@@ -38,96 +37,97 @@ fn jwk() -> Value {
     json!({ "kty": "RSA", "kid": "1", "n": URL_SAFE_NO_PAD.encode(&binary()[33..289]), "e": "AQAB" })
 }
 
-fn assert_verifies(file: &[u8], signature: &str, algorithm: Algorithm) {
-    let shown = String::from_utf8_lossy(file);
-    let key = KeyFile::parse(file).expect(&shown).keys.remove(0);
-    assert!(key.algorithms.contains(&algorithm), "{shown}");
-    assert_eq!(key.algorithms.contains(&HS256), algorithm == HS256, "{shown}");
-    assert!(crypto::verify(signature, b"message", &key.verifier, algorithm).unwrap(), "{shown}");
+fn verifies(file: &KeyFile, signature: &str, algorithm: Algorithm) -> bool {
+    let mut keys = file.keys.iter().filter(|key| key.algorithms.contains(&algorithm));
+    keys.any(|key| crypto::verify(signature, b"message", &key.verifier, algorithm).unwrap())
 }
 
-fn assert_is_secret(text: &str) {
-    let signature = crypto::sign(b"message", &EncodingKey::from_secret(text.trim().as_bytes()), HS256).unwrap();
-    assert_verifies(text.as_bytes(), &signature, HS256);
+fn public(text: &str) -> KeyFile {
+    KeyFile::public(text.as_bytes()).expect(text)
+}
+
+fn signature(pair: &KeyPair) -> String {
+    crypto::sign(b"message", &EncodingKey::from_ec_der(&pair.serialize_der()), ES256).unwrap()
+}
+
+fn block(label: &str, der: &[u8]) -> String {
+    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der))
 }
 
 #[test]
-fn public_key_parses_in_every_supported_format() {
-    let forms = [
+fn public_key_is_read_from_pem_and_jwk() {
+    let padded = json!({ "kty": "RSA", "n": STANDARD.encode(&binary()[32..289]), "e": STANDARD.encode([0, 1, 0, 1]) });
+    for form in [
         PEM.to_owned(),
         PEM.replace('\n', "\r\n"),
         PEM.replace('\n', "\\n"),
         PEM.replace('\n', " "),
-        bare(),
-        STANDARD.encode(PEM),
-        STANDARD.encode(&binary()[24..]),
-        format!("{:02x?}", binary()).replace([',', '[', ']'], ""),
+        block("RSA PUBLIC KEY", &binary()[24..]),
         jwk().to_string(),
+        padded.to_string(),
         format!("{:#}", json!({ "keys": [{ "kty": "RSA", "use": "enc" }, jwk()] })),
         json!({ "1": PEM }).to_string(),
-        json!({ "realm": "game", "public_key": bare() }).to_string(),
-    ];
-    for form in forms {
-        for (before, after) in [("", ""), ("\u{feff}", "\r\n"), ("# [prod]\n", ""), ("\"", "\""), ("KEY='", "'\n")] {
-            assert_verifies(format!("{before}{form}{after}").as_bytes(), SIGNATURE, RS256);
-        }
-        for order in [u16::to_le_bytes, u16::to_be_bytes] {
-            let utf16: Vec<u8> = format!("\u{feff}{form}").encode_utf16().flat_map(order).collect();
-            assert_verifies(&utf16, SIGNATURE, RS256);
-        }
+    ] {
+        assert!(verifies(&public(&form), SIGNATURE, RS256), "{form}");
+        let utf16: Vec<u8> = format!("\u{feff}{form}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert!(verifies(&KeyFile::public(&utf16).expect(&form), SIGNATURE, RS256), "{form}");
     }
-    assert_verifies(&binary(), SIGNATURE, RS256);
 }
 
 #[test]
-fn public_key_is_extracted_from_a_certificate() {
-    let pair = KeyPair::generate().unwrap();
-    let certificate = CertificateParams::default().self_signed(&pair).unwrap();
-    let signature = crypto::sign(b"message", &EncodingKey::from_ec_der(&pair.serialize_der()), ES256).unwrap();
-    assert_verifies(format!("subject=CN=accounts\n{}", certificate.pem()).as_bytes(), &signature, ES256);
-    assert_verifies(certificate.der(), &signature, ES256);
+fn every_public_key_of_a_file_counts_unless_it_is_commented_out() {
+    let other = KeyPair::generate().unwrap();
+    let both = public(&(other.public_key_pem() + PEM));
+    assert!(verifies(&both, SIGNATURE, RS256) && verifies(&both, &signature(&other), ES256));
+    let one = public(&format!("# {}\n{PEM}", other.public_key_pem().replace('\n', "\n# ")));
+    assert!(verifies(&one, SIGNATURE, RS256) && !verifies(&one, &signature(&other), ES256));
 }
 
 #[test]
-fn commented_out_key_is_ignored() {
-    let retired = KeyPair::generate().unwrap().public_key_pem().replace('\n', "\n# ");
-    assert_verifies(format!("# {retired}\n{PEM}").as_bytes(), SIGNATURE, RS256);
-    assert_eq!(KeyFile::parse(format!("# {retired}").as_bytes()).err().unwrap(), DAMAGED);
+fn only_the_first_certificate_of_a_chain_counts() {
+    let [own, issuer] = [(); 2].map(|()| KeyPair::generate().unwrap());
+    let chain = [&own, &issuer].map(|pair| CertificateParams::default().self_signed(pair).unwrap().pem());
+    let file = public(&format!("subject=CN=accounts\n{}", chain.concat()));
+    assert!(verifies(&file, &signature(&own), ES256) && !verifies(&file, &signature(&issuer), ES256));
+    assert!(file.warning.is_some());
 }
 
 #[test]
 fn error_explains_why_a_key_is_unusable() {
-    let cases = [
-        (bare()[..200].to_owned(), "damaged"),
-        (bare()[61..].to_owned(), "damaged"),
-        (format!("# key\n{}", &PEM[..200]), "damaged"),
+    let short_rsa = [&[0x30, 0x81, 0x89, 0x02, 0x81, 0x81, 0][..], &[0xab; 128], &[0x02, 0x03, 1, 0, 1]].concat();
+    for (text, cause) in [
+        (bare(), "convert it to PEM"),
+        ("ab".repeat(32), "convert it to PEM"),
+        ("the upstream server closed the connection".to_owned(), "check its download"),
+        (json!({ "detail": "This request needs an API key" }).to_string(), "check its download"),
+        (PEM[..200].to_owned(), "damaged"),
+        (PEM.to_owned() + &PEM[..200], "damaged"),
+        (block("RSA PUBLIC KEY", &short_rsa), "2048"),
+        (KeyPair::generate().unwrap().serialize_pem(), "private"),
         (jwk().to_string()[..200].to_owned(), "not valid JSON"),
-        (jwk().to_string().replace('"', "'"), "not valid JSON"),
         (json!({ "keys": [] }).to_string(), "empty"),
         (json!({ "keys": [{ "kty": "EC", "d": "AA" }] }).to_string(), "private"),
-        (json!({ "kty": "RSA", "n": "AQAB", "e": "AQAB" }).to_string(), "24 bits"),
+        (json!({ "kty": "RSA", "n": "AQAB", "e": "AQAB" }).to_string(), "2048"),
         (json!({ "kty": "EC", "crv": "P-521", "x": "AA", "y": "AA" }).to_string(), "P-384"),
-        ("AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f".to_owned(), "OpenSSH"),
-        ("https://accounts.example/.well-known/jwks.json".to_owned(), "URL"),
-    ];
-    for (text, cause) in cases {
-        let problem = KeyFile::parse(text.as_bytes()).err().expect(&text);
+        (json!({ "kty": "oct", "k": "AA" }).to_string(), "--jwt-secret-file"),
+    ] {
+        let problem = KeyFile::public(text.as_bytes()).err().expect(&text);
         assert!(problem.contains(cause), "{text}: {problem}");
     }
 }
 
 #[test]
-fn a_secret_is_used_exactly_as_it_is_written() {
-    assert_is_secret("\"a secret in quotes, with \\n in the middle\"\n");
-    assert_is_secret("# a secret that begins like a comment");
-    assert_is_secret("{\"a secret\": \"that happens to be JSON\"}");
-    assert_is_secret(&STANDARD.encode(KeyPair::generate().unwrap().serialize_der()));
+fn secret_is_used_as_it_is_written() {
+    for text in ["a secret with \\n in the middle of it\n", "{\"a phrase\": \"that happens to be JSON\"}", &bare()] {
+        let signature = crypto::sign(b"message", &EncodingKey::from_secret(text.trim().as_bytes()), HS256).unwrap();
+        assert!(verifies(&KeyFile::secret(text.as_bytes()).expect(text), &signature, HS256), "{text}");
+    }
 }
 
-proptest! {
-    #[test]
-    fn random_secrets_are_not_mistaken_for_keys(bytes in vec(any::<u8>(), 24..96), password in "[!-~äß]{32,64}") {
-        assert_is_secret(&STANDARD.encode(bytes));
-        assert_is_secret(&password);
+#[test]
+fn keys_and_stray_text_are_refused_as_a_secret() {
+    let comment = "# the secret of the game's own accounts";
+    for (text, cause) in [(PEM, "--jwt-key"), (&jwk().to_string(), "--jwt-key"), (comment, "comment"), ("k3y", "32")] {
+        assert!(KeyFile::secret(text.as_bytes()).is_err_and(|problem| problem.contains(cause)), "{text}");
     }
 }
