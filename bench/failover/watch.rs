@@ -28,9 +28,7 @@ impl Survivor {
 
 /// Sends a GET request to an ops listener and parses the response as JSON.
 pub async fn get(ops: &str, path: &str) -> Option<Value> {
-    let url = format!("http://{ops}{path}");
-    let text = tokio::task::spawn_blocking(move || ureq::get(&url).call().ok()?.body_mut().read_to_string().ok());
-    serde_json::from_str(&text.await.ok()??).ok()
+    test_support::process::http(ops, path).await.ok()
 }
 
 /// Returns the owner and snapshot version of each `arena` room, by room id.

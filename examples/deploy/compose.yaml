@@ -2,6 +2,8 @@
 #
 #   export ROOMRAFT_SECRET=$(cargo run -- cert secret)
 #   docker compose -f examples/deploy/compose.yaml up --build
+#
+# The operators' pages, on ports 9401 to 9403, ask for the token that `cargo run -- cert token` prints.
 x-node: &node
   image: roomraft
   # It is built here; s2 and s3 must not look for it in a registry.

@@ -3,47 +3,38 @@
 //! A malicious web page can point its host name at an operator's machine and read the listener's responses. Such
 //! requests carry the page's name in `Host`, so unknown names are rejected.
 
-use std::{net::IpAddr, sync::Arc};
+use std::net::IpAddr;
 
-use axum::{
-    extract::{Request, State},
-    http::{HeaderMap, StatusCode, header},
-    middleware::Next,
-    response::Response,
-};
+use axum::http::{HeaderMap, HeaderValue, header};
 
-use super::{OpsState, failure, token::authorize};
-
-pub(super) async fn check(State(state): State<Arc<OpsState>>, request: Request, next: Next) -> Response {
-    // Such a page has neither the token nor the key.
-    let has_secret =
-        [&state.token, &state.backend_key].iter().any(|secret| authorize(secret.as_ref(), request.headers()).is_ok());
-    match refused(request.headers(), &state.hosts).filter(|_| !has_secret) {
-        None => next.run(request).await,
-        Some(host) => {
-            ::metrics::counter!("roomraft_ops_refused_total").increment(1);
-            let host: String = host.chars().take(64).collect();
-            let problem = format!(
-                "{host:?} is not a known name of this node: use its address, or add the name to --ops-hosts \
-                    (embedded: `OpsOptions::hosts`)"
-            );
-            failure(StatusCode::MISDIRECTED_REQUEST, problem)
-        }
-    }
-}
-
-/// Returns the `Host` header if it must be rejected. IP addresses, localhost and `names` are allowed. So is a missing
+/// Says why the request must be rejected, if so. IP addresses, localhost and `names` are allowed. So is a missing
 /// header, since browsers always send one.
-fn refused(headers: &HeaderMap, names: &[String]) -> Option<String> {
+pub(super) fn problem(headers: &HeaderMap, names: &[String]) -> Option<String> {
     let given = String::from_utf8_lossy(headers.get(header::HOST)?.as_bytes()).to_ascii_lowercase();
-    let (host, port) = given.rsplit_once(':').unwrap_or((&given, ""));
-    // In an IPv6 address without a port, the last colon is part of the address.
-    let host = if port.ends_with(']') { &given } else { host };
-    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    let known = bare.parse::<IpAddr>().is_ok()
+    let host = without_port(&given);
+    let is_known = host.parse::<IpAddr>().is_ok()
         || host == "localhost"
         || names.iter().any(|name| name.eq_ignore_ascii_case(host) || name.eq_ignore_ascii_case(&given));
-    (!known).then_some(given)
+    (!is_known).then(|| {
+        let host: String = given.chars().take(64).collect();
+        format!(
+            "{host:?} is not a known name of this node: use its address, or add the name to --ops-hosts \
+                (embedded: `OpsOptions::hosts`)"
+        )
+    })
+}
+
+/// Whether a `Host` header names the sender's own machine. So does a wildcard, which commands take from `ROOMRAFT_OPS`.
+pub(super) fn is_this_machine(given: &HeaderValue) -> bool {
+    let host = without_port(given.to_str().unwrap_or_default());
+    let address = host.parse::<IpAddr>().map(|address| address.to_canonical());
+    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|own| own.is_loopback() || own.is_unspecified())
+}
+
+/// Also removes the brackets of an IPv6 address.
+fn without_port(given: &str) -> &str {
+    let in_brackets = given.strip_prefix('[').and_then(|rest| rest.split_once(']'));
+    in_brackets.or_else(|| given.rsplit_once(':')).map_or(given, |(host, _)| host)
 }
 
 #[cfg(test)]
@@ -55,7 +46,7 @@ mod tests {
         let names = ["node-1.game.svc".to_owned()];
         let known = |host: &str| {
             let headers = [(header::HOST, host.parse().unwrap())].into_iter().collect();
-            refused(&headers, &names).is_none()
+            problem(&headers, &names).is_none()
         };
         for good in ["127.0.0.1:9400", "10.0.0.7", "[::1]:9400", "[::1]", "localhost:9400", "Node-1.game.svc:9400"] {
             assert!(known(good), "{good}");
@@ -63,6 +54,6 @@ mod tests {
         for bad in ["evil.example:9400", "localhost.evil.example", "1.2.3.4.evil.example", "", "node-2.game.svc"] {
             assert!(!known(bad), "{bad}");
         }
-        assert_eq!(refused(&HeaderMap::new(), &names), None, "no browser");
+        assert_eq!(problem(&HeaderMap::new(), &names), None, "no browser");
     }
 }

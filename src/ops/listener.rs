@@ -20,8 +20,8 @@ use tokio_util::{
 use tower_http::limit::RequestBodyLimitLayer;
 
 use super::{
-    OpsState, admin::Caller, history::History, journal::Journal, metrics::refresh_other_recorder, resting,
-    resting::IdleConnections, router,
+    OpsState, access::OnLoopback, admin::Caller, history::History, journal::Journal, metrics::refresh_other_recorder,
+    resting, resting::IdleConnections, router,
 };
 use crate::util::{
     open_files::{Shares, pause_after},
@@ -88,7 +88,8 @@ impl OpsListener {
                         let Ok(permit) = make_room(&connections, &resting).await else { return };
                         let visit = resting.enter();
                         let working = middleware::from_fn_with_state(Arc::clone(&visit), resting::work);
-                        let service = router.clone().layer(working).layer(Extension(Caller(from)));
+                        let on_loopback = OnLoopback::of(Caller(from), stream.local_addr().ok().map(|to| to.ip()));
+                        let service = router.clone().layer((Extension(Caller(from)), Extension(on_loopback), working));
                         let connection = answer(stream, service, stop.clone());
                         tasks.spawn(boxed(async move {
                             tokio::select! {

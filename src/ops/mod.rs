@@ -4,10 +4,11 @@
 //!
 //! The listener reads the registry with local consistency, gets the process's state from a [`NodeView`], and delegates
 //! node actions under `/admin/` to a [`NodeControl`]. Without the token or the key, it only serves requests addressed to an
-//! IP address, localhost or a configured host name.
+//! IP address, localhost or a configured host name, and names rooms and players only to programs on its own machine.
 //!
 #![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
+mod access;
 mod admin;
 mod audit;
 mod backend;
@@ -118,7 +119,7 @@ pub struct OpsState {
     pub node: Arc<dyn NodeView>,
     /// Executes the operators' actions.
     pub control: Arc<dyn NodeControl>,
-    /// The token that `POST /admin/*` requires; without one, every such request is refused.
+    /// The token that `POST /admin/*` and reads from other machines require; without one, every such request is refused.
     pub token: Option<OpsToken>,
     /// The key that authorizes the game's web backend to call `POST /roomraft/*`. If `None`, these routes require
     /// the operator token.
@@ -160,7 +161,7 @@ fn router(state: OpsState, journal: Arc<Journal>, history: Arc<History>) -> Rout
         .layer(listener::body_limit())
         // An import has a limit of its own. No other action reads its body.
         .route("/admin/{*action}", post(admin::admin))
-        .layer(middleware::from_fn_with_state(Arc::new(state.clone()), hosts::check))
+        .layer(middleware::from_fn_with_state(Arc::new(state.clone()), access::check))
         .with_state(state)
 }
 

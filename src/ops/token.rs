@@ -7,15 +7,22 @@ use parking_lot::RwLock;
 use sha2::{Digest, Sha256};
 
 use super::OpsState;
+use crate::util::saved_text::flaw;
 
 /// Alternative header for the token, for use behind a proxy that needs `Authorization` for its own login.
 const TOKEN_HEADER: &str = "x-roomraft-token";
 const FROM_ANOTHER_PAGE: (StatusCode, &str) = (StatusCode::FORBIDDEN, "requests from other web pages are refused");
 
-/// The token that authorizes mutating requests, sent as `Authorization: Bearer …`. Stored as a hash and never printed.
+/// The token that authorizes operators' requests, sent as `Authorization: Bearer …`. Stored as a hash and never printed.
 /// Clones share their state, so the token can be replaced while the listener runs.
+///
+/// A value that is empty or has stray text, such as a comment or an unexpanded `${NAME}`, could be guessed. It is never
+/// accepted, and no server is [built](crate::server::ServerBuilder::build) with it.
 #[derive(Clone)]
-pub struct OpsToken(Arc<RwLock<Vec<[u8; 32]>>>);
+pub struct OpsToken(Arc<RwLock<Vec<Accepted>>>);
+
+/// A value's hash, or why it cannot be used.
+type Accepted = Result<[u8; 32], &'static str>;
 
 impl OpsToken {
     /// Creates a token that accepts `text`.
@@ -33,16 +40,28 @@ impl OpsToken {
         *self.0.write() = hashes(texts);
     }
 
+    /// Why one of the values cannot be used, if so.
+    pub(crate) fn flaw(&self) -> Option<&'static str> {
+        self.0.read().iter().find_map(|accepted| accepted.err())
+    }
+
     /// Whether `text` is an accepted token. Compares in constant time to prevent timing attacks.
     fn is(&self, text: &str) -> bool {
         let given = hash(text);
         let differs = |ours: &[u8; 32]| ours.iter().zip(given).fold(0, |found, (ours, theirs)| found | (ours ^ theirs));
-        self.0.read().iter().fold(false, |known, ours| known | (differs(ours) == 0))
+        self.0.read().iter().flatten().fold(false, |known, ours| known | (differs(ours) == 0))
     }
 }
 
-fn hashes(texts: &[impl AsRef<str>]) -> Vec<[u8; 32]> {
-    texts.iter().map(|text| hash(text.as_ref())).collect()
+fn hashes(texts: &[impl AsRef<str>]) -> Vec<Accepted> {
+    texts.iter().map(|text| accepted(text.as_ref())).collect()
+}
+
+fn accepted(text: &str) -> Accepted {
+    let flaw = if text.trim().is_empty() { Some("is empty") } else { flaw::of_secret(text).map(|(_, flaw)| flaw) };
+    let Some(flaw) = flaw else { return Ok(hash(text)) };
+    tracing::error!("a token of the ops listener {flaw}, so it is not accepted");
+    Err(flaw)
 }
 
 fn hash(text: &str) -> [u8; 32] {
@@ -162,5 +181,13 @@ mod tests {
         assert!(clone.is("old") && clone.is("new"));
         token.replace(&["new"]);
         assert!(!clone.is("old") && clone.is("new"));
+    }
+
+    #[test]
+    fn guessable_token_is_never_accepted() {
+        for text in ["", "${OPS_TOKEN}", "# the token"] {
+            let token = OpsToken::any_of(&[text, "right"]);
+            assert!(!token.is(text) && token.is("right") && token.flaw().is_some(), "{text}");
+        }
     }
 }

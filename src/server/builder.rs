@@ -215,8 +215,9 @@ impl ServerBuilder {
     /// # Errors
     /// [`ServerError::Gateway`] if the address, the certificate or an option of the gateway cannot be used,
     /// [`ServerError::Relay`] if the address for relayed players or its certificate cannot be used,
-    /// [`ServerError::Ops`] if the ops listener's cannot.
+    /// [`ServerError::Ops`] if the ops listener's cannot, and [`ServerError::Token`] if its token could be guessed.
     pub async fn build(mut self) -> Result<Server, ServerError> {
+        self.ops.as_ref().map_or(Ok(()), OpsOptions::check)?;
         let ops = match self.ops.take() {
             Some(options) => Some((bind_ops(options.listen).await?, options)),
             None => None,

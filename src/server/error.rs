@@ -23,6 +23,14 @@ pub enum ServerError {
         /// The underlying error.
         source: std::io::Error,
     },
+    /// The operators' token or the backend key could be guessed.
+    #[error("the token of `OpsOptions::{option}` {problem}: give nothing but the value")]
+    Token {
+        /// The method of [`OpsOptions`](super::OpsOptions) that was given the token.
+        option: &'static str,
+        /// What is wrong with it.
+        problem: &'static str,
+    },
     /// The server id is not valid.
     #[error(transparent)]
     InvalidId(#[from] InvalidId),

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc};
 
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::Parts;
+use super::{Parts, ServerError};
 use crate::{
     ops::{OpsListener, OpsState, OpsToken},
     quic::ClusterSecurity,
@@ -21,12 +21,12 @@ pub struct OpsOptions {
 }
 
 impl OpsOptions {
-    /// Listens on `listen`; port 0 picks a free one. Reads need no token, so keep the address private.
+    /// Listens on `listen`; port 0 picks a free one. Other machines get only the probes and metrics without the token.
     pub fn new(listen: SocketAddr) -> Self {
         Self { listen, token: None, backend_key: None, hosts: Vec::new() }
     }
 
-    /// The token for backups and changes. By default it is derived from the relay's secret, so that the commands work
+    /// The token for backups, changes, and reads from other machines. By default it is derived from the relay's secret, so that the commands work
     /// with `--secret-file`. Without either, they are refused.
     #[must_use]
     pub fn token(self, token: OpsToken) -> Self {
@@ -43,6 +43,15 @@ impl OpsOptions {
     #[must_use]
     pub fn hosts(self, hosts: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self { hosts: hosts.into_iter().map(Into::into).collect(), ..self }
+    }
+
+    pub(super) fn check(&self) -> Result<(), ServerError> {
+        for (option, token) in [("token", &self.token), ("backend_key", &self.backend_key)] {
+            if let Some(problem) = token.as_ref().and_then(OpsToken::flaw) {
+                return Err(ServerError::Token { option, problem });
+            }
+        }
+        Ok(())
     }
 }
 

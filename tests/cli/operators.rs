@@ -14,7 +14,7 @@ use tokio::{
     net::TcpStream,
 };
 
-use crate::memory_node::node;
+use crate::{memory_node::node, secrets::started};
 
 /// Starts a node and joins one player to a room on it.
 async fn played(folder: &tempfile::TempDir) -> (Node, Player, String) {
@@ -120,12 +120,54 @@ async fn unlisted_host_header_is_rejected() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &["--ops-hosts", "s1.game,s1"]).await;
     for (host, status) in [("evil.example:9400", "421"), ("s1.game:9400", "200"), ("localhost", "200")] {
-        let mut stream = TcpStream::connect(&node.ops).await.expect("connected");
-        let request = format!("GET /status HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).await.expect("sent");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.expect("an answer");
-        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{host}: {answer}");
+        assert_eq!(status_of(&node, &format!("GET /metrics HTTP/1.1\r\nhost: {host}")).await, status, "{host}");
+    }
+}
+
+async fn status_of(node: &Node, head: &str) -> String {
+    let mut stream = TcpStream::connect(&node.ops).await.expect("connected");
+    stream.write_all(format!("{head}\r\nconnection: close\r\n\r\n").as_bytes()).await.expect("sent");
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await.expect("an answer");
+    answer.split(' ').nth(1).expect("a status").to_owned()
+}
+
+#[tokio::test]
+async fn only_this_machine_reads_rooms_without_the_token() {
+    let folder = tempfile::tempdir().expect("a throwaway folder");
+    let node = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]);
+    let node = started(node.with_variable("ROOMRAFT_OPS_TOKEN", "sesame")).await;
+    let status = async |path: &str, caller: &str| status_of(&node, &format!("GET {path} {caller}")).await;
+    for host in ["localhost:9400", "127.0.0.1:9400", "[::1]:9400", "0.0.0.0:9400"] {
+        assert_eq!(status("/rooms", &format!("HTTP/1.1\r\nhost: {host}")).await, "200", "{host}");
+    }
+    for proxied in [
+        "HTTP/1.0\r\nhost: 127.0.0.1:9400",
+        "HTTP/1.1\r\nhost: 127.0.0.1:9400\r\nx-forwarded-for: 192.0.2.7",
+        "HTTP/1.1\r\nhost: 192.0.2.1:9400",
+    ] {
+        for path in ["/status", "/rooms", "/rooms/1", "/room?id=1", "/services", "/events", "/history"] {
+            assert_eq!(status(path, proxied).await, "401", "{path} {proxied}");
+        }
+        for path in ["/", "/page.js", "/healthz", "/readyz", "/metrics"] {
+            assert_eq!(status(path, proxied).await, "200", "{path} {proxied}");
+        }
+        assert_eq!(status("/rooms", &format!("{proxied}\r\nauthorization: Bearer sesame")).await, "200");
+    }
+}
+
+#[tokio::test]
+async fn command_sends_the_token_if_the_node_asks_for_it() {
+    let folder = tempfile::tempdir().expect("a throwaway folder");
+    let mut node = Node::new(folder.path(), "s1").with(&["--adapter", "memory", "--ops-hosts", "127.1"]);
+    node.set_variable("ROOMRAFT_OPS_TOKEN", "sesame");
+    let node = started(node).await;
+    // The resolver takes this for loopback, and the node for a name that other machines may use.
+    let by_name = node.ops.replace("127.0.0.1", "127.1");
+    for (token, code, words) in [("", 2, "--secret-file"), ("wrong", 1, "missing or wrong"), ("sesame", 0, "")] {
+        let told = roomraft().args(["rooms", "--ops", &by_name]).env("ROOMRAFT_OPS_TOKEN", token).output();
+        let told = ended(told.expect("it starts"));
+        assert!(told.code == Some(code) && told.stderr.contains(words), "{token}: {}", told.stderr);
     }
 }
 

@@ -1,11 +1,15 @@
-//! Secret files that start with a comment. New nodes reject them; existing clusters keep the comment as their secret.
+//! Secrets with stray text, which every node and every embedded server refuses.
 
 use std::{fs, path::Path};
 
+use roomraft::{
+    ops::OpsToken,
+    quic::ClusterSecret,
+    server::{OpsOptions, Server},
+};
 use test_support::{
     command::{Ended, run_in},
     process::Node,
-    redis::RedisServer,
     wait::until,
 };
 
@@ -49,11 +53,11 @@ fn backup(folder: &Path, node: &Node) -> Ended {
 }
 
 #[tokio::test]
-async fn new_cluster_rejects_a_comment_as_its_secret() {
+async fn comment_is_refused_at_the_first_start_while_running_and_at_a_restart() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     let mut node = node(folder, "s1");
-    for comment in [COMMENT, COMMENT, "# short"] {
+    for comment in [COMMENT, "# short"] {
         write(folder, &[comment, SECRET]);
         assert_refuses(&mut node).await;
     }
@@ -63,33 +67,21 @@ async fn new_cluster_rejects_a_comment_as_its_secret() {
     write(folder, &[COMMENT, SECRET]);
     logged(&node, "the former one stays").await;
     let refused = backup(folder, &node).stderr;
-    assert!(refused.contains("is a comment") && refused.contains("401"), "{refused}");
+    assert!(refused.contains("is a comment"), "{refused}");
     node.kill();
     assert_refuses(&mut node).await;
 }
 
 #[tokio::test]
-async fn existing_cluster_can_use_and_rotate_a_secret_that_is_a_comment_line() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let folder = folder.path();
-    write(folder, &[COMMENT, SECRET]);
-    started(node(folder, "s1").with(&["--secret-verbatim", "true"])).await.kill();
-    let node = started(node(folder, "s1")).await;
-    assert_eq!(node.log().matches("swap the two lines").count(), 2, "one warning at each start");
-    assert_eq!(backup(folder, &node).code, Some(0));
-    write(folder, &[SECRET, COMMENT]);
-    logged(&node, "the cluster secret has changed").await;
-}
-
-#[tokio::test]
-#[ignore = "needs redis-server"]
-async fn only_an_existing_redis_cluster_accepts_a_comment_as_its_secret() {
-    let (folder, redis) = (tempfile::tempdir().expect("a folder"), RedisServer::start(&[]));
-    write(folder.path(), &[COMMENT, SECRET]);
-    let node = |server_id| node(folder.path(), server_id).with(&["--redis-url", &redis.url()]);
-    for _ in 0..2 {
-        assert_refuses(&mut node("s1")).await;
+async fn embedded_server_refuses_guessable_secrets() {
+    let refused = ClusterSecret::parse(&format!("{COMMENT}\n{SECRET}")).expect_err("a comment");
+    assert!(refused.to_string().contains("is a comment"), "{refused}");
+    let ops = || OpsOptions::new(([127, 0, 0, 1], 0).into());
+    for (ops, cause) in [
+        (ops().token(OpsToken::new("${OPS_TOKEN}")), "not expanded"),
+        (ops().backend_key(OpsToken::new("")), "backend_key` is empty"),
+    ] {
+        let built = Server::builder().bind_address([127, 0, 0, 1].into()).port(0).ops(ops).build().await;
+        assert!(built.is_err_and(|error| error.to_string().contains(cause)), "{cause}");
     }
-    let _first = started(node("s1").with(&["--secret-verbatim", "true"])).await;
-    assert!(started(node("s2")).await.log().contains("swap the two lines"));
 }

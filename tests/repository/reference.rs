@@ -161,7 +161,8 @@ fn problems() -> String {
 
 fn routes() -> String {
     let mut page = format!(
-        "All are on the ops listener. Errors have the form `{{\"error\": …}}`.\n\n## For operators\n{}\n{}",
+        "All are on the ops listener. Errors have the form `{{\"error\": …}}`. From another machine, only the page's files, the probes, \
+         `/metrics` and `openapi.json` need no operators' token.\n\n## For operators\n{}\n{}",
         table(["Route", "Response"], described("src/ops/route_names.rs", "ROUTES")),
         table(["Action", "Effect"], described("src/ops/route_names.rs", "ACTIONS")),
     );

@@ -60,6 +60,24 @@ async fn page_in_chromium_shows_a_scripts_exceptions_and_its_own_state_first() {
     page.until(r#"/^{\s+"gold": 7[^]*stateVersion/.test(document.querySelector('#room-live').innerText)"#, text).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium"]
+async fn page_in_chromium_asks_for_the_token_under_a_name() {
+    let folder = tempfile::tempdir().expect("a throwaway folder");
+    let mut node = Node::new(folder.path(), "s1").with(&["--adapter", "memory", "--ops-hosts", "ops.localhost"]);
+    node.set_variable("ROOMRAFT_OPS_TOKEN", "sesame");
+    node.start();
+    node.ready().await;
+    let browser = Browser::start();
+    let mut page = browser.open(&format!("http://{}/", node.ops.replace("127.0.0.1", "ops.localhost"))).await;
+    let text = "document.body.innerText";
+    page.until(&format!("{text}.includes('Enter the operators') && document.activeElement.id === 'token'"), text).await;
+    for (token, shown) in [("wrong", "missing or wrong"), ("sesame", "Recent events")] {
+        page.run(&format!("token.value = '{token}'; token.dispatchEvent(new Event('input'))")).await.expect("entered");
+        page.until(&format!("{text}.includes('{shown}')"), text).await;
+    }
+}
+
 /// An expression: whether this element lies within the screen's width, and nothing covers its middle.
 fn is_readable(selector: &str) -> String {
     format!(

@@ -1,4 +1,4 @@
-// The operators' page. It asks this listener for its figures every second, and sends what an operator orders with the token.
+// The operators' page. It asks this listener for its figures every second, and sends what an operator orders.
 // Everything is set as text, never as HTML: names come from players and games.
 
 /** @typedef {Record<string, any>} Item */
@@ -12,6 +12,11 @@ const at = (id) => /** @type {T} */ (document.getElementById(id));
 const token = /** @type {HTMLInputElement} */ (at("token"));
 token.value = sessionStorage.getItem("token") ?? "";
 const mayAct = () => Boolean(token.value || view.status?.dev);
+/** The header is never empty, or a proxy may drop it. The node would then answer 401, and the browser forget the proxy's password. */
+const credentials = () => ({ "x-roomraft-token": /^[ -\xff]+$/.test(token.value.trim()) ? token.value : "-" });
+
+/** The node shows nothing to this page without the right token. */
+class NeedsToken extends Error {}
 
 /** An element with text or children.
  * @param {string} tag @param {string | number | Node | (string | Node)[]} [content] @param {string} [look] */
@@ -65,7 +70,9 @@ async function read(answer) {
 async function ask(path) {
   const patience = new AbortController();
   const timer = setTimeout(() => patience.abort(), 5000);
-  const found = await fetch(path, { signal: patience.signal }).then(read).finally(() => clearTimeout(timer));
+  const answer = fetch(path, { signal: patience.signal, headers: credentials() });
+  const found = await answer.then(read).finally(() => clearTimeout(timer));
+  if (found.error && (await answer).status === 403) throw new NeedsToken(found.error);
   if (found.error) throw new Error(patience.signal.aborted ? "timeout" : found.error);
   return found;
 }
@@ -76,7 +83,7 @@ async function order(action, details, question) {
   if (question && !(await agreed(question))) return null;
   tell("Working …");
   try {
-    const request = { method: "POST", headers: { "x-roomraft-token": token.value } };
+    const request = { method: "POST", headers: credentials() };
     const answer = await fetch(`admin/${action}?${new URLSearchParams(details)}`, request);
     const found = await read(answer);
     tell(found.error ? `${answer.status >= 500 ? "Not confirmed" : "Not done"}: ${found.error}` : outcome(action, found));
@@ -166,6 +173,7 @@ function showProblems(problems) {
 function showStatus(status) {
   view.status = status;
   at("server").textContent = `${status.server_id} · ${status.version} · data format ${status.data_format} · ${status.adapter}`;
+  at("figures").hidden = false;
   at("login").hidden = Boolean(status.dev);
   const [look, text] = health(status);
   at("health").className = look;
@@ -374,6 +382,18 @@ function actions(room) {
   return all.flatMap((made) => [made, " "]);
 }
 
+/** @param {string} refusal */
+function askForToken(refusal) {
+  const isFirst = !token.value && refusal.includes("missing");
+  const text = isFirst ? "Enter the operators' token. The command “roomraft cert token” prints it." : `Refused: ${refusal}.`;
+  if (at("health").textContent !== text) at("health").textContent = text;
+  if (at("figures").hidden) return;
+  at("figures").hidden = true;
+  at("login").hidden = false;
+  /** @type {HTMLDialogElement} */ (at("room")).close();
+  token.focus();
+}
+
 let again = 0;
 let refreshing = false;
 async function refresh() {
@@ -391,7 +411,8 @@ async function refresh() {
     if (/** @type {HTMLDialogElement} */ (at("room")).open) await showRoom().catch((error) => (at("room-problem").textContent = error.message));
   } catch (error) {
     at("health").className = "bad";
-    at("health").textContent = `This node does not answer: ${error instanceof Error ? error.message : error}`;
+    if (error instanceof NeedsToken) askForToken(error.message);
+    else at("health").textContent = `This node does not answer: ${error instanceof Error ? error.message : error}`;
   }
   refreshing = false;
   again = setTimeout(refresh, document.hidden ? 10000 : 1000);
