@@ -27,6 +27,8 @@ pub struct RawSnapshot {
     pub(crate) content: SnapshotContent,
     pub(crate) version: u64,
     pub(crate) timestamp: u64,
+    /// Whether the room stays when it is empty. Not stored.
+    pub(crate) stays: bool,
 }
 
 /// What a room is restored from. Cheap to clone.
@@ -83,7 +85,8 @@ impl RawSnapshot {
         let room_type = snapshot.room_type.clone();
         let state = text(&order.apply(&snapshot.state))?.into();
         let players = text(&snapshot.players)?.into();
-        Ok(Self { room_id, room_type, content: SnapshotContent { state, players, was_joined }, version, timestamp })
+        let content = SnapshotContent { state, players, was_joined };
+        Ok(Self { room_id, room_type, content, version, timestamp, stays: false })
     }
 
     pub(crate) fn parse(&self) -> AdapterResult<RoomSnapshot> {
@@ -97,7 +100,7 @@ impl RawSnapshot {
 
     /// How long the snapshot of a parked room is kept, given the backend's setting. Zero means forever.
     pub(crate) fn ttl(&self, configured: Duration) -> Duration {
-        if self.room_type.kind().has_fixed_id() { Duration::ZERO } else { configured }
+        if self.stays || self.room_type.kind().has_fixed_id() { Duration::ZERO } else { configured }
     }
 
     /// Encodes the snapshot as the JSON of a [`RoomSnapshot`]. Logins are added in an extra field as far as `bytes_max`
@@ -138,7 +141,7 @@ impl RawSnapshot {
 
     /// The JSON before and after the state, without the logins and the closing brace.
     fn around_state(&self) -> (String, String) {
-        let Self { room_id, room_type, content: SnapshotContent { players, was_joined, .. }, version, timestamp } =
+        let Self { room_id, room_type, content: SnapshotContent { players, was_joined, .. }, version, timestamp, .. } =
             self;
         let head = format!(r#"{{"roomId":{},"roomType":{},"state":"#, json!(room_id), json!(room_type));
         let tail =
@@ -155,7 +158,7 @@ impl RawSnapshot {
         let content =
             SnapshotContent { state: cut.unwrap_or(state.get()).into(), players: players.get().into(), was_joined };
         let logins = logins.and_then(|logins| serde_json::from_str(logins.get()).ok()).unwrap_or_default();
-        Ok((Self { room_id, room_type, content, version, timestamp }, logins))
+        Ok((Self { room_id, room_type, content, version, timestamp, stays: false }, logins))
     }
 }
 

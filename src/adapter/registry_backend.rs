@@ -157,12 +157,12 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
 pub struct SnapshotTerms {
     /// The largest snapshot in bytes, encoded as JSON; 1 MiB by default.
     pub bytes_max: usize,
-    /// How long a parked room and its snapshot are kept; zero = for ever. A day by default.
+    /// How long a parked room is kept, if it is one that ends when it is empty. Zero, the default, means for ever.
     pub ttl: Duration,
 }
 
 impl Default for SnapshotTerms {
     fn default() -> Self {
-        Self { bytes_max: 1024 * 1024, ttl: Duration::from_hours(24) }
+        Self { bytes_max: 1024 * 1024, ttl: Duration::ZERO }
     }
 }

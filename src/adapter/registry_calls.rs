@@ -20,7 +20,7 @@ use crate::{
     registry::{
         BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, Format,
         InternalOperation, KeyEntry, NewEndings, Operation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey,
-        SleepRule, StoredCall, limits,
+        SleepRule, StoredCall, UNCHOSEN_TTL_MS, limits,
     },
 };
 
@@ -300,11 +300,12 @@ impl<B: RegistryBackend> InternalRegistry for B {
 
     async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
         let terms = self.snapshot_terms();
+        let ttl_ms = millis(snapshot.ttl(terms.ttl));
         let operation = Operation::SaveSnapshot {
             room: RoomEpoch { room_id: snapshot.room_id.clone(), epoch },
             version: snapshot.version,
             bytes: snapshot.encode(logins, terms.bytes_max)?,
-            ttl_ms: millis(snapshot.ttl(terms.ttl)),
+            ttl_ms: if ttl_ms == UNCHOSEN_TTL_MS { ttl_ms + 1 } else { ttl_ms },
         };
         outcome::done(self.propose(operation).await?)
     }

@@ -46,7 +46,7 @@ const OPENING_WARNING_EVERY: Duration = Duration::from_secs(5);
 pub struct RaftOptions {
     /// The settings of the node.
     pub node: RaftConfig,
-    /// How long a parked room and its snapshot are kept; zero = for ever. A day by default.
+    /// How long a parked room is kept, if it is one that ends when it is empty. Zero, the default, means for ever.
     pub snapshot_ttl: Duration,
     /// The longest wait for the outcome of a call, retries included; 5 s by default, 1 ms at least.
     pub call_max: Duration,

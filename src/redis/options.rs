@@ -79,7 +79,7 @@ impl RedisOptions {
             prefix: DEFAULT_PREFIX.to_owned(),
             server_ttl: Duration::from_secs(30),
             room_ttl: Duration::ZERO,
-            snapshots: SnapshotTerms::default(),
+            snapshots: SnapshotTerms { ttl: Duration::from_hours(24), ..SnapshotTerms::default() },
             channel: DEFAULT_CHANNEL.to_owned(),
             shards: 1,
             call_max: Duration::from_secs(5),

@@ -10,6 +10,10 @@ use crate::model::{
     expiry::{SNAPSHOT_OVER, UNCLAIMED},
 };
 
+/// The TTL that servers before [`Format::Tenth`] gave to every snapshot, also to that of a permanent room. It deletes
+/// nothing, so a server that asks for a day must send another number.
+pub(crate) const UNCHOSEN_TTL_MS: u64 = 86_400_000;
+
 impl Registry {
     /// Processes expired deadlines within this command's work budget, and leaves the rest to later commands. Lock and
     /// seat operations must therefore check for expiry themselves.
@@ -47,10 +51,12 @@ impl Registry {
             return self.expire_by_note(effects, number, sleep);
         }
         let orphaned = room.registration.state == RoomState::Orphaned;
+        let is_unchosen = self.format >= Format::Tenth
+            && room.snapshot.as_ref().is_some_and(|snapshot| snapshot.ttl_ms == UNCHOSEN_TTL_MS);
         match (orphaned, room.snapshot.is_some()) {
             (true, true) => self.park_room(effects, number),
             (true, false) => self.dispose_room(effects, number, UNCLAIMED),
-            (false, _) if self.is_lasting(number) => self.change_room(effects, number, |room| {
+            (false, _) if is_unchosen || self.is_lasting(number) => self.change_room(effects, number, |room| {
                 if let Some(snapshot) = &mut room.snapshot {
                     snapshot.ttl_ms = 0;
                 }

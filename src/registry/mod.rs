@@ -105,6 +105,7 @@ use crate::model::{PlayerId, RoomId, RoomType, SeatId, ServerId, Sleep};
 pub(crate) use self::{
     details::{CarriedDetails, Evidence, Probation, RetryBackoff, RoomDetails},
     endings::{ENDING_MARK, ENDING_MARK_MS, NewEndings},
+    expiry::UNCHOSEN_TTL_MS,
     idempotency::KeyEntry,
     import::RoomImport,
     internal::{AnyCommand, AnyOperation, InternalOperation, StoreQuota},

@@ -178,7 +178,7 @@ pub(crate) struct NodeArguments {
     /// An unchanged room is not saved, and expires; 0 = no expiry [default: 0]
     #[arg(long, help_heading = "Redis", env = "ROOMRAFT_ROOM_TTL_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) room_ttl_ms: Option<i64>,
-    /// Time to live in Redis of the snapshot of a room that is not running, unless its type sleeps; 0 = no expiry
+    /// How long Redis keeps a room that is not running, if it is one that ends when it is empty; 0 = no expiry
     /// [default: 86400000]
     #[arg(long, help_heading = "Redis", env = "ROOMRAFT_SNAPSHOT_TTL_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) snapshot_ttl_ms: Option<i64>,

@@ -154,6 +154,9 @@ local function expire_room(room)
     drop_note_ttl(room)
   elseif type_sleeps() then
     change_room(room, { ttl = '0', snap_ttl = room.snap and '0' })
+  elseif room.state == 'parked' and room.ttl_by ~= room.snap_by then
+    -- The last save is by an older release, which gave a TTL to permanent rooms too.
+    change_room(room, { snap_ttl = '0' })
   elseif room.state == 'parked' then
     dispose(room, SNAPSHOT_OVER, announce_expiry)
   else

@@ -60,7 +60,7 @@ local function recover()
   leave_owner(room, 'parked', no_failure(limit_seats(room, call.max, {
     epoch = call.epoch, created = call.created, lived = '1', options = '', locked = call.locked, meta = call.meta,
     own_max = call.own_max and '1', retry_pause = false, retried_at = false,
-    snap = call.version, snap_ttl = call.ttl_ms, snap_by = call.once,
+    snap = call.version, snap_ttl = call.ttl_ms, snap_by = call.once, ttl_by = call.once,
   })))
   -- The record's last owner did not run this epoch.
   change_room(room, { last = false })

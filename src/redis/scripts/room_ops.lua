@@ -236,7 +236,7 @@ local function save_snapshot()
   redis.call('SET', base .. 'snap:' .. room.id, attachment)
   keep_unused(room, call.by)
   -- No index of a room with an owner depends on these fields.
-  redis.call('HSET', room_key(room.id), 'snap', call.version, 'snap_ttl', call.ttl_ms, 'snap_by', call.by)
+  redis.call('HSET', room_key(room.id), 'snap', call.version, 'snap_ttl', call.ttl_ms, 'snap_by', call.by, 'ttl_by', call.by)
   if room.ttl ~= '0' then
     renew_ttl()
   end

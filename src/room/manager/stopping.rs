@@ -17,8 +17,8 @@ pub(super) type StopTask = Shared<BoxFuture<'static, AdapterResult<bool>>>;
 impl DistributedRoomManager {
     /// Stops and unregisters this server; the backend stays connected.
     ///
-    /// If `graceful`, it [drains](Self::drain) first. Otherwise single and named rooms and those of types that sleep
-    /// are parked. All other rooms are disposed of with their snapshots, provided that this server's lease is valid.
+    /// If `graceful`, it [drains](Self::drain) first. Otherwise the rooms that outlast their players are parked. Those
+    /// that end when they are empty are disposed of with their snapshots, provided that this server's lease is valid.
     /// The stop waits for the rooms' last saves until none has been stored for `migration_timeout`. Rooms that cannot be
     /// saved end in both cases. Background work gets up to 5 s to finish, and so do calls of services.
     ///

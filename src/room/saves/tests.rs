@@ -10,6 +10,7 @@ fn snapshot(state: u64) -> RawSnapshot {
         content: SnapshotContent { state: state.to_string().into(), players: "[]".into(), was_joined: true },
         version: 0,
         timestamp: 0,
+        stays: false,
     }
 }
 

@@ -52,6 +52,7 @@ impl Both {
         let options = MemoryOptions {
             server_ttl: TTL,
             enable_ttl_check: false,
+            snapshots: RedisOptions::new([url]).snapshots,
             clock: clock.clone(),
             ..MemoryOptions::default()
         };

@@ -85,6 +85,7 @@ impl RoomActor {
                 content,
                 version: id.version,
                 timestamp: id.timestamp,
+                stays: !core.config.auto_dispose,
             },
         })
     }

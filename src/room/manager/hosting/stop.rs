@@ -54,7 +54,7 @@ impl Hosting {
         Ok(())
     }
 
-    /// Parks the single and named rooms and those of types that sleep, and disposes of all other rooms.
+    /// Disposes of the rooms that would end once they are empty, and parks all others.
     pub(crate) async fn dispose_rooms(&self) {
         let patience = self.local.options.migration_timeout;
         let deadline = Instant::now() + patience;
@@ -92,7 +92,7 @@ impl Hosting {
         let is_saved = room.core().saved_version() > 0;
         let definition = self.local.types.definition(room_type);
         let sleeps = definition.is_some_and(|of| of.may_sleep() || (is_saved && !of.is_known_to_stay_awake()));
-        sleeps || room_type.kind().has_fixed_id()
+        sleeps || room_type.kind().has_fixed_id() || !room.core().config.auto_dispose
     }
 
     /// Returns whether all rooms have ended before `limit`, and before the lease is lost.
