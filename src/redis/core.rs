@@ -89,10 +89,10 @@ impl Core {
             health: Health::default(),
             waiting: Mutex::default(),
             channels: Channels::new(&options),
+            inbox: Inbox::of_database(options.database()),
             shard_counts: ShardCounts::new(options.shards),
             options: RedisOptions { clock: options.clock.checked(), ..options }.capped(),
             batches: Batches::default(),
-            inbox: Inbox::default(),
             census: Mutex::default(),
             directory: Directory::default(),
             data_loss: DataLoss::default(),
@@ -153,7 +153,7 @@ impl Core {
         call: &Arguments,
         extra: &[u8],
     ) -> AdapterResult<Outcome> {
-        let mut common = arguments!({ "channel": self.channels.all.as_str() });
+        let mut common = arguments!({ "channel": self.channels.all.as_str(), "db": self.inbox.database.as_str() });
         if let Some(now_ms) = self.options.clock.manual_ms() {
             common.insert("now".to_owned(), now_ms.into());
         }

@@ -177,9 +177,6 @@ impl RedisAdapter {
             bus.receive_all(&link).await;
             self.core.request_all_events().await;
         }
-        if let Some(warning) = self.core.options.shared_channels_warning() {
-            tracing::warn!("{warning}");
-        }
         self.warn_of_rooms_left_on_raft().await;
         let eviction = check(Subject::Setting(EVICTION)).run().await;
         Ok(Session {
@@ -492,7 +489,7 @@ impl DistributedAdapter for RedisAdapter {
             if let Some(server_id) = take_recipient(self, &event) {
                 return self.send_to_server(&server_id, event).await;
             }
-            let mut json = DistributedEvent { revision: None, ..event }.to_json();
+            let mut json = self.core.inbox.addressed(&DistributedEvent { revision: None, ..event });
             json[ROUTED] = true.into();
             let channels = &self.core.channels;
             self.core.link()?.publish(&[&channels.all, &channels.fleet], &json.to_string()).await
@@ -500,7 +497,7 @@ impl DistributedAdapter for RedisAdapter {
         async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
             let Some(server) = self.core.cached_record(server_id).await? else { return self.publish(event).await };
             let channel = self.core.channels.rooms_of(server.node_id);
-            self.core.link()?.publish(&[&channel], &event.to_json().to_string()).await
+            self.core.link()?.publish(&[&channel], &self.core.inbox.addressed(&event).to_string()).await
         },
         async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream> {
             if filter == own_events_filter() {

@@ -106,17 +106,9 @@ impl RedisOptions {
         self.endpoints().filter_map(host).collect()
     }
 
-    /// Warns if only a database number may separate this deployment from another.
-    pub(super) fn shared_channels_warning(&self) -> Option<String> {
-        let database = self.endpoints().map(|endpoint| endpoint.redis_settings().db()).find(|number| *number != 0)?;
-        (self.prefix == DEFAULT_PREFIX && self.channel == DEFAULT_CHANNEL).then(|| {
-            format!(
-                "Redis database {database} is used with the default prefix, but all databases share their channels, so \
-                 deployments in other databases can kick players here: give a new deployment its own --redis-prefix, \
-                 or stop all servers of one that has data and give it its own --redis-channel \
-                 (embedded: `RedisOptions::prefix` and `channel`)"
-            )
-        })
+    /// The number of the database. With Sentinels, one URL that names it is enough.
+    pub(super) fn database(&self) -> i64 {
+        self.endpoints().map(|endpoint| endpoint.redis_settings().db()).find(|number| *number != 0).unwrap_or_default()
     }
 
     fn endpoints(&self) -> impl Iterator<Item = ConnectionInfo> {

@@ -1,12 +1,11 @@
 //! Deployments in different databases of one Redis, whose channels ignore the database.
 
-use roomraft::{adapter::DistributedAdapter, redis::RedisOptions};
+use roomraft::{adapter::{DistributedAdapter, EventItem}, redis::RedisOptions};
 use test_support::redis::RedisServer;
 
 use crate::{
     growth::guilds::{Host, options, raise},
-    handles::{assert_delivered, subscribe},
-    nodes::started,
+    handles::{assert_delivered, connected, event, receive, subscribe},
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -27,12 +26,16 @@ async fn raise_of_shards_stays_in_its_database() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn node_warns_if_only_its_database_separates_it() {
+async fn events_stay_in_their_database() {
     let redis = RedisServer::start(&[]);
-    let cases: [(_, &[_], _); 4] =
-        [(0, &[], 0), (1, &[], 1), (2, &["--redis-prefix", "staging:"], 0), (3, &["--redis-channel", "staging"], 0)];
-    for (database, flags, warnings) in cases {
-        let log = started(1, &[format!("{}/{database}", redis.url())], flags).await.any().log();
-        assert_eq!(log.matches("its own --redis-prefix").count(), warnings, "{log}");
-    }
+    let in_database = |number| RedisOptions { urls: vec![format!("{}/{number}", redis.url())], ..options(&redis) };
+    let (listener, colleague) = (connected(in_database("0")).await, connected(in_database("0")).await);
+    let mut events = subscribe(&listener).await;
+
+    // A script announces the server, and the adapter itself publishes the other event.
+    let staging = Host::start("s1", in_database("1")).await;
+    staging.adapter.publish(event(1)).await.unwrap();
+    colleague.publish(event(2)).await.unwrap();
+    let first = receive(&mut events, |item| matches!(item, EventItem::Event(_))).await;
+    assert!(matches!(&first, EventItem::Event(first) if first.payload == event(2).payload), "{first:?}");
 }

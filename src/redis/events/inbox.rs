@@ -12,6 +12,8 @@ use crate::{
 
 /// JSON field that marks an event on the `all` channel as a duplicate of one on the fleet channel or a node's channel.
 pub(in crate::redis) const ROUTED: &str = "routed";
+/// JSON field with the database of an event's sender, since all databases of a Redis share their channels.
+const DATABASE: &str = "db";
 
 /// The kind of channel on which a message has arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,11 +63,23 @@ pub(in crate::redis) struct Inbox {
     pub(in crate::redis) all: Queue,
     /// The events of servers, of the application, and of this node's rooms.
     pub(in crate::redis) own: Queue,
+    pub(in crate::redis) database: String,
     server_changes: AtomicU64,
     gaps: AtomicU64,
 }
 
 impl Inbox {
+    pub(in crate::redis) fn of_database(number: i64) -> Self {
+        Self { database: number.to_string(), ..Self::default() }
+    }
+
+    /// Returns an event as JSON that only the inboxes of this database accept.
+    pub(in crate::redis) fn addressed(&self, event: &DistributedEvent) -> Value {
+        let mut json = event.to_json();
+        json[DATABASE] = self.database.as_str().into();
+        json
+    }
+
     /// Whether the `own` queue receives every event that matches `filter`.
     pub(in crate::redis) fn own_covers(filter: &EventFilter) -> bool {
         EventKind::predefined()
@@ -78,6 +92,10 @@ impl Inbox {
             return self.request_claims();
         }
         let json: Value = serde_json::from_slice(payload).unwrap_or_default();
+        // The events of 0.1.11 name no database.
+        if json[DATABASE].as_str().is_some_and(|database| database != self.database) {
+            return;
+        }
         let Ok(mut event) = DistributedEvent::from_json(&json) else {
             tracing::warn!(bytes = payload.len(), "ignored a message on a channel of events that is not an event");
             return;

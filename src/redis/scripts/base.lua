@@ -122,7 +122,7 @@ local function event(kind, server_id, room_id, payload, more)
   ordinal = ordinal + 1
   return '{"type":"' .. kind .. '","serverId":' .. (server_id and quote(server_id) or 'null')
     .. (room_id and ',"roomId":' or '') .. (room_id and quote(room_id) or '')
-    .. ',"payload":' .. payload .. ',"timestamp":' .. now_text
+    .. ',"payload":' .. payload .. ',"timestamp":' .. now_text .. ',"db":"' .. call.db .. '"'
     .. ',"revision":{"index":' .. stamp_text .. ',"ordinal":' .. (ordinal == 1 and '0' or text(ordinal - 1)) .. '}' .. (more or '') .. '}'
 end
 

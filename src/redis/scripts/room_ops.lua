@@ -291,7 +291,7 @@ local function message()
     reject('RoomOrphaned', quote(call.room))
   end
   local json = '{"type":"room:message","serverId":' .. quote(room.owner) .. ',"roomId":' .. quote(room.id)
-    .. ',"payload":' .. attachment .. ',"timestamp":' .. now_text .. '}'
+    .. ',"payload":' .. attachment .. ',"timestamp":' .. now_text .. ',"db":"' .. call.db .. '"}'
   send_to_node(server_status(room.owner).node, '', json)
   return { 'OK' }
 end
