@@ -27,6 +27,7 @@ use super::{
         arguments::{Arguments, arguments, number, time},
         encoded_call::EncodedCall,
     },
+    unlisted::Unlisted,
     vacancies::Vacancies,
 };
 use crate::{
@@ -50,6 +51,7 @@ pub(super) struct Core {
     pub(super) directory: Directory,
     pub(super) data_loss: DataLoss,
     pub(super) vacancies: Vacancies,
+    pub(super) unlisted: Unlisted,
     pub(super) data_dir: Option<DataDir>,
     pub(super) health: Health,
     /// Listed while the last attempt to connect has failed.
@@ -97,6 +99,7 @@ impl Core {
             directory: Directory::default(),
             data_loss: DataLoss::default(),
             vacancies: Vacancies::default(),
+            unlisted: Unlisted::default(),
             rooms_sleep: CancellationToken::new(),
             link: Mutex::new(None),
             cache: ServerCache::default(),

@@ -22,6 +22,7 @@ impl Core {
         let bytes = new.records.iter().map(|(_, bytes)| &bytes[..]).collect::<Vec<_>>().concat();
         let call = arguments!({ "records": lengths, "kept_ms": number(time(new.kept_ms)) });
         let base = endings_base(&self.options.prefix, &new.room_id);
+        let _swept = self.unlisted.after_write(&base, new.kept_ms);
         self.call(&scripts::ENDINGS, &base, &call, &bytes).await?.done("the script of endings").map(drop)
     }
 

@@ -104,6 +104,7 @@ impl InternalRegistry for Core {
         async fn store_key(&self, key: &str, entry: KeyEntry) -> AdapterResult<KeyEntry> {
             let base = idempotency_base(&self.options.prefix, key);
             let call = arguments!({ "is_final": entry.is_final });
+            let _swept = self.unlisted.after_write(&base, crate::registry::KEY_KEPT_MS);
             let outcome = self.call(&scripts::IDEMPOTENCY, &base, &call, entry.text.as_bytes()).await?;
             let mut answer = outcome.done("the script of an idempotency key")?;
             Ok(KeyEntry { is_final: answer.text()? == "1", text: answer.text()?.into() })

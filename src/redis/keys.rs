@@ -136,6 +136,11 @@ pub(super) fn backlog_base(prefix: &str) -> String {
     format!("{prefix}{{services}}:")
 }
 
+/// Returns the key prefix of the list of sweeps.
+pub(super) fn sweeps_base(prefix: &str) -> String {
+    format!("{prefix}{{sweeps}}:")
+}
+
 /// Returns the key prefix for the hash of an idempotency key.
 pub(super) fn idempotency_base(prefix: &str, hash: &str) -> String {
     format!("{prefix}{{idempotency:{hash}}}:")

@@ -23,7 +23,7 @@ impl Core {
         limits::lock_key(key)?;
         limits::lock_ttl(millis(ttl))?;
         let call = arguments!({ "op": "acquire", "by": call_name(), "ttl_ms": time(millis(ttl)) });
-        match self.lock_call(&scripts::NEW_LOCK, key, &call).await {
+        match self.change_lock(&scripts::NEW_LOCK, key, &call, ttl).await {
             Ok(mut answer) => Ok(Some(LockToken(answer.number()?))),
             Err(AdapterError::Rejected(Rejection::LockHeld)) => Ok(None),
             Err(error) => Err(error),
@@ -40,13 +40,19 @@ impl Core {
 
     pub(super) async fn release_lock(&self, key: &str, token: LockToken) -> AdapterResult<bool> {
         let call = arguments!({ "op": "release", "by": call_name(), "token": number(token.0) });
-        still_held(self.lock_call(&scripts::LOCKS, key, &call).await)
+        still_held(self.change_lock(&scripts::LOCKS, key, &call, Duration::ZERO).await)
     }
 
     pub(super) async fn extend_lock(&self, key: &str, token: LockToken, ttl: Duration) -> AdapterResult<bool> {
         limits::lock_ttl(millis(ttl))?;
         let call = arguments!({ "op": "extend", "token": number(token.0), "ttl_ms": time(millis(ttl)) });
-        still_held(self.lock_call(&scripts::LOCKS, key, &call).await)
+        still_held(self.change_lock(&scripts::LOCKS, key, &call, ttl).await)
+    }
+
+    async fn change_lock(&self, script: &Script, key: &str, call: &Arguments, ttl: Duration) -> AdapterResult<Answer> {
+        let base = lock_base(&self.options.prefix, key);
+        let _swept = self.unlisted.after_write(&base, millis(ttl).saturating_add(scripts::FENCE_MS));
+        self.lock_call(script, key, call).await
     }
 
     async fn lock_call(&self, script: &Script, key: &str, call: &Arguments) -> AdapterResult<Answer> {

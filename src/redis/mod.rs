@@ -53,6 +53,8 @@ mod sharded;
 mod sleep_rules;
 mod stalls;
 mod survey;
+mod sweeps;
+mod unlisted;
 mod vacancies;
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
@@ -117,7 +119,7 @@ struct Session {
     /// The subscriptions to sharded channels; `None` unless the backend is a Redis Cluster.
     shard_bus: Option<Arc<ShardBus>>,
     _following: AbortOnDropHandle<()>,
-    _tasks: [AbortOnDropHandle<()>; 6],
+    _tasks: [AbortOnDropHandle<()>; 8],
 }
 
 /// Closes the link if `connect` fails or is dropped.
@@ -186,6 +188,8 @@ impl RedisAdapter {
             _tasks: [
                 spawn(fleet::ticks::keep_ticking(core())),
                 spawn(fleet::ticks::keep_requesting_events(core())),
+                spawn(sweeps::keep_listing(core())),
+                spawn(sweeps::keep_sweeping(core())),
                 spawn(permissions.repeat()),
                 spawn(eviction.repeat()),
                 spawn(self.check_persistence()),
@@ -344,7 +348,9 @@ impl DistributedAdapter for RedisAdapter {
         },
         async fn disconnect(&self) -> AdapterResult<()> {
             let mut session = self.session.lock().await;
-            if session.take().is_some() {
+            if session.is_some() {
+                self.core.list_last_prefixes().await;
+                *session = None;
                 *self.core.link.lock() = None;
                 self.core.inbox.hubs().into_iter().for_each(EventHub::close);
             }

@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use serde_json::json;
 use tokio::time::{Instant, timeout};
 
 use super::{
@@ -93,8 +94,11 @@ impl Core {
     }
 
     async fn increment(&self, base: &str, count: u64) -> AdapterResult<(u64, bool)> {
-        let args = [self.options.node_id.0, millis(COUNTER_TTL), count, millis(self.recovery_time())];
-        let reply = self.link()?.script(&scripts::PROBE, base, &args.map(|value| number(value).into_bytes())).await?;
+        let call = json!({
+            "node": number(self.options.node_id.0), "count": count,
+            "kept_ms": millis(COUNTER_TTL), "recovery_ms": millis(self.recovery_time()),
+        });
+        let reply = self.link()?.script(&scripts::PROBE, base, &[call.to_string().into_bytes(), Vec::new()]).await?;
         redis::from_redis_value(reply).map_err(|error| AdapterError::Damaged(format!("a counter in Redis: {error}")))
     }
 }

@@ -49,12 +49,11 @@ const FINISHED_SERVERS_MAX: usize = 32;
 /// not delay later ones.
 pub(in crate::redis) async fn keep_ticking(core: Arc<Core>) {
     let turn = (core.options.server_ttl / 4).clamp(Duration::from_millis(10), TICK_MAX);
-    let patience = core.options.server_ttl.saturating_add(core.options.call_max);
     let mut ticks = JoinSet::new();
     loop {
         sleep(turn).await;
         while ticks.try_join_next().is_some() {}
-        if ticks.len() < TICKS_MAX && rand::random_bool(core.census().tick_probability(patience)) {
+        if ticks.len() < TICKS_MAX && core.has_turn() {
             let core = Arc::clone(&core);
             ticks.spawn(boxed(async move {
                 if let Err(error) = core.tick().await {
@@ -86,6 +85,12 @@ fn some_of(mut work: Vec<Pending>) -> Vec<Pending> {
 }
 
 impl Core {
+    /// Draws whether this adapter is among the few that do one round of periodic work.
+    pub(in crate::redis) fn has_turn(&self) -> bool {
+        let patience = self.options.server_ttl.saturating_add(self.options.call_max);
+        rand::random_bool(self.census().tick_probability(patience))
+    }
+
     async fn tick(&self) -> AdapterResult<()> {
         let listing = self.list(Some(&[])).await?;
         let work = some_of(listing.pending);

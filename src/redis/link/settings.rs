@@ -2,20 +2,20 @@
 
 use super::Link;
 
-/// A field of `INFO` that must have one value on each master.
+/// A field of `INFO` that must not begin with `risky` on any master.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::redis) struct Setting {
     section: &'static str,
     field: &'static str,
-    safe: &'static str,
+    risky: &'static str,
     problem: &'static str,
 }
 
-/// Eviction would lose rooms and grant locks twice.
+/// Eviction would lose rooms and grant locks twice. The policies `volatile-…` evict only keys with a TTL, and none has one.
 pub(in crate::redis) const EVICTION: Setting = Setting {
     section: "memory",
     field: "maxmemory_policy:",
-    safe: "noeviction",
+    risky: "allkeys",
     problem: "Redis removes data when its memory is full, and with it rooms and locks that are in use: set its maxmemory-policy to noeviction",
 };
 
@@ -23,7 +23,7 @@ pub(in crate::redis) const EVICTION: Setting = Setting {
 pub(in crate::redis) const APPEND_ONLY: Setting = Setting {
     section: "persistence",
     field: "aof_enabled:",
-    safe: "1",
+    risky: "0",
     problem: "rooms sleep on a Redis without an append-only file, so its crash loses their changes since \
               its last dump: set appendonly yes, or accept that with --redis-accept-no-aof \
               (embedded: `RedisAdapter::accept_no_aof`)",
@@ -32,10 +32,10 @@ pub(in crate::redis) const APPEND_ONLY: Setting = Setting {
 impl Setting {
     /// Describes an unsafe value. Fails with the reason if the values are unknown.
     pub(in crate::redis) async fn flaw(self, link: &Link) -> Result<Option<String>, String> {
-        let Self { section, field, safe, problem } = self;
-        let unknown = || format!("Redis does not answer INFO, so this is not checked: {field} {safe}");
+        let Self { section, field, risky, problem } = self;
+        let unknown = || format!("Redis does not answer INFO, so {} is not checked", field.trim_end_matches(':'));
         let values = info(link, section, field).await.ok_or_else(unknown)?;
-        Ok(values.iter().find(|value| *value != safe).map(|found| format!("{problem} (found {field}{found})")))
+        Ok(values.iter().find(|value| value.starts_with(risky)).map(|found| format!("{problem} (found {field}{found})")))
     }
 }
 

@@ -31,6 +31,47 @@ local now_us = clock_time[1] * 1000000 + clock_time[2]
 local now = (now_us - now_us % 1000) / 1000
 local now_text = text(now)
 
+-- No key has a TTL, since a full Redis with a policy `volatile-…` would evict it. The zset `expiries` has the names of
+-- this slot's short-lived keys by their deadlines. `sweeps.rs` says who deletes them.
+local EXPIRIES = base .. 'expiries'
+
+-- Deadlines of keys follow Redis's clock in tests too.
+local function real_now()
+  local time = call.now and redis.call('TIME')
+  return time and time[1] * 1000 + math.floor(time[2] / 1000) or now
+end
+
+-- Has a key deleted after this time. A name without a key serves as a flag: see `lasts`.
+local function expire_in(name, ms)
+  redis.call('ZADD', EXPIRIES, text(real_now() + ms), name)
+  redis.call('PERSIST', base .. name)
+end
+
+local function set_for(name, value, ms)
+  redis.call('SET', base .. name, value)
+  expire_in(name, ms)
+end
+
+local function lasts(name)
+  return tonumber(redis.call('ZSCORE', EXPIRIES, name) or '0') > real_now()
+end
+
+-- Deletes up to `limit` keys whose time has come.
+local function sweep_keys(limit)
+  local names = redis.call('ZRANGEBYSCORE', EXPIRIES, '-inf', text(real_now()), 'LIMIT', 0, limit)
+  for _, name in ipairs(names) do
+    local key = base .. name
+    -- The key may be in use again: as the copy of a server that is back, or with a TTL from a server of 0.1.11.
+    local is_back = string.sub(name, 1, 7) == 'server:' and redis.call('HGET', key, 'status') ~= 'offline'
+    if not is_back and redis.call('PTTL', key) == -1 then
+      redis.call('DEL', key)
+    end
+  end
+  if names[1] then
+    redis.call('ZREM', EXPIRIES, unpack(names))
+  end
+end
+
 -- Begins the clock of a shard whose index of attributes is kept up to date. Earlier releases read it as the same number.
 local CLOCK_MARK = '0'
 
@@ -199,8 +240,8 @@ local preparations, conclude = {}, nil
 -- If a call must not run twice, the caller sends a name for it in `once`: the reply is kept for a minute, and a
 -- repetition gets the same reply.
 local function run_call(operation)
-  local done = call.once and (base .. 'did:' .. call.once)
-  local before = done and redis.call('GET', done)
+  local done = call.once and 'did:' .. call.once
+  local before = done and redis.call('GET', base .. done)
   if before then
     return cjson.decode(before)
   end
@@ -212,7 +253,11 @@ local function run_call(operation)
   end
   local reply = operation()
   if done then
-    redis.call('SET', done, cjson.encode(reply), 'PX', '60000')
+    set_for(done, cjson.encode(reply), 60000)
+    -- Ticks alone would not keep up with a busy shard.
+    if now_us % 17 == 0 then
+      sweep_keys(50)
+    end
   end
   return reply
 end

@@ -2,7 +2,7 @@
 local at = 1
 for _, record in ipairs(call.records) do
   local name, length = record[1], record[2]
-  redis.call('SET', base .. name, string.sub(attachment, at, at + length - 1), 'PX', call.kept_ms)
+  set_for(name, string.sub(attachment, at, at + length - 1), tonumber(call.kept_ms))
   at = at + length
 end
 return { 'OK' }

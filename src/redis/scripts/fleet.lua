@@ -3,7 +3,7 @@
 --   loads       hash    registration -> "rooms seats players offers"
 --   changed     zset    registrations by the stamp of the last change in `loads`
 --   claimants   set     servers that take over rooms without an owner
---   asked       string  in a large fleet: exists briefly after claimants were asked
+--   asked       flag    in a large fleet: lasts briefly after claimants were asked
 --   claim_round hash    in a large fleet, briefly after a witnessed death: `left`, how many more claimants may be asked
 --   audience    string  on a Redis Cluster: "none" while nobody subscribes to all events, else "some" or missing
 
@@ -156,10 +156,11 @@ local function servers_to_ask()
     return (redis.call('EXISTS', base .. 'parked') == 1 or has_due_rooms()) and 4 or 0
   elseif not call.large_fleet then
     return redis.call('SCARD', base .. 'claimants')
-  elseif not redis.call('SET', base .. 'asked', '1', 'NX', 'PX', 400) then
+  elseif lasts('asked') then
     -- Hundreds of servers that claim at once would hold up the heartbeats.
     return 0
   end
+  expire_in('asked', 400)
   -- If a few rooms are left after SHARE_MS, most servers may be full.
   local is_stalled = orphans < 64 and redis.call('ZCOUNT', base .. 'orphaned', '-inf', text(now - SHARE_MS)) > 0
   return is_stalled and 32 or 8
@@ -187,9 +188,9 @@ end
 -- that has its share asks the next, for a second and a limited number of times.
 local function start_claim_round()
   if call.large_fleet then
-    redis.call('DEL', base .. 'asked')
+    redis.call('ZREM', EXPIRIES, 'asked')
     redis.call('HSET', base .. 'claim_round', 'left', text(64 + redis.call('ZCARD', base .. 'orphaned')))
-    redis.call('PEXPIRE', base .. 'claim_round', 1000)
+    expire_in('claim_round', 1000)
   end
   ask_for_claims()
 end

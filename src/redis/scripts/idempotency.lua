@@ -6,7 +6,7 @@ local new = { final = call.is_final and '1' or '0', text = attachment }
 if tonumber(entry.deadline or '0') <= now then
   new.deadline = text(now + KEY_KEPT_MS)
   write_hash(key, entry, new)
-  redis.call('PEXPIRE', key, KEY_KEPT_MS)
+  expire_in('entry', KEY_KEPT_MS)
 elseif call.is_final and entry.final == '0' then
   write_hash(key, entry, new)
 end

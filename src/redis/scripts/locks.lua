@@ -1,6 +1,5 @@
--- One lock. Its hash is kept for five minutes after the lock ends, so that the next token is larger even if Redis's
+-- One lock. Its hash is kept for FENCE_MS after the lock ends, so that the next token is larger even if Redis's
 -- clock was set back by that much.
-local FENCE_MS = 300000
 
 local lock = read_hash(base .. 'lock') or {}
 local held = lock.deadline and tonumber(lock.deadline) > now
@@ -8,7 +7,7 @@ local held = lock.deadline and tonumber(lock.deadline) > now
 local function hold(changes, ttl_ms)
   changes.deadline = text(now + ttl_ms)
   write_hash(base .. 'lock', lock, changes)
-  redis.call('PEXPIRE', base .. 'lock', text(ttl_ms + FENCE_MS))
+  expire_in('lock', ttl_ms + FENCE_MS)
 end
 
 local function acquire()
@@ -24,7 +23,7 @@ end
 local function release()
   if held and lock.token == call.token then
     write_hash(base .. 'lock', lock, { deadline = '0', freed_by = call.by })
-    redis.call('PEXPIRE', base .. 'lock', text(FENCE_MS))
+    expire_in('lock', FENCE_MS)
   elseif lock.freed_by ~= call.by then
     reject('LockNotHeld')
   end

@@ -24,6 +24,9 @@ use crate::{
     registry,
 };
 
+/// How long a lock's record outlasts the lock.
+pub(super) const FENCE_MS: u64 = 300_000;
+
 /// The limits that the Lua scripts share with the Rust code, as pairs of Lua name and value.
 const LIMITS: &[(&str, u64)] = &[
     ("ATTEMPTS_MAX", registry::ATTEMPTS_MAX as u64),
@@ -34,6 +37,7 @@ const LIMITS: &[(&str, u64)] = &[
     ("ENDING_MARK_MS", registry::ENDING_MARK_MS),
     ("EXPIRY_BATCH", registry::EXPIRY_BATCH as u64),
     ("FAILED_CALL_KEPT_MS", registry::FAILED_CALL_KEPT_MS),
+    ("FENCE_MS", FENCE_MS),
     ("GIVEN_UP_PAUSE_MAX_MS", *registry::GIVEN_UP_PAUSES_MS.end()),
     ("GIVEN_UP_PAUSE_MIN_MS", *registry::GIVEN_UP_PAUSES_MS.start()),
     ("INDEXED_MAX", registry::INDEXED_MAX as u64),
@@ -152,7 +156,8 @@ script!(SHARD_COUNT, even if full, "base", "shard_count");
 script!(SURVEY, "#!lua\n", ["base", "survey"]);
 script!(NEW_LOCK, "base", "locks");
 script!(LOCKS, even if full, "base", "locks");
-script!(PROBE, even if full, "probe");
+script!(SWEEPS, even if full, "base", "sweeps");
+script!(PROBE, even if full, "base", "probe");
 script!(REPLICATION, even if full, "replication");
 script!(PUBLISH, even if full, "publish");
 script!(PERMISSIONS, even if full, "permissions");

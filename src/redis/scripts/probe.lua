@@ -1,10 +1,11 @@
--- Counts the probes of the node ARGV[1] in this slot, and keeps the count for ARGV[2] ms. See `probes.rs`.
+-- Counts the probes of `call.node` in this slot, and keeps the count for `call.kept_ms`. See `probes.rs`.
 --
--- A count that has not passed ARGV[3] shows a loss. The key `recovering` then tells all nodes so, for ARGV[4] ms.
-local key, recovering = KEYS[1] .. 'probe:' .. ARGV[1], KEYS[1] .. 'recovering'
-local count = redis.call('HINCRBY', key, 'count', 1)
-redis.call('PEXPIRE', key, ARGV[2])
-if count <= tonumber(ARGV[3]) then
-  redis.call('SET', recovering, '1', 'PX', ARGV[4])
+-- A count that has not passed `call.count` shows a loss. The flag `recovering` then tells all nodes so, for
+-- `call.recovery_ms`. Servers of 0.1.11 write that flag as a key.
+local counter = 'probe:' .. call.node
+local count = redis.call('HINCRBY', base .. counter, 'count', 1)
+expire_in(counter, call.kept_ms)
+if count <= call.count then
+  expire_in('recovering', call.recovery_ms)
 end
-return { count, redis.call('EXISTS', recovering) }
+return { count, lasts('recovering') and 1 or redis.call('EXISTS', base .. 'recovering') }

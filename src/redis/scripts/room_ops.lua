@@ -26,7 +26,7 @@ local function unregister()
   if read_room(call.room) then
     local room = owned_room(call.room, call.epoch)
     if tonumber(room.seats) > 0 then
-      redis.call('SET', base .. 'ending:' .. room.id, '', 'PX', text(ENDING_MARK_MS))
+      set_for('ending:' .. room.id, '', ENDING_MARK_MS)
     end
     entries[1] = dispose(room, call.reason)
     if attachment ~= '' then

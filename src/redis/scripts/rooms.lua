@@ -297,7 +297,7 @@ local function repair_attributes()
     end
   end
   if #members == INDEXED_CHUNK then
-    redis.call('SET', base .. 'indexing', string.sub(members[#members], 1, 16), 'PX', 60000)
+    set_for('indexing', string.sub(members[#members], 1, 16), 60000)
   else
     redis.call('DEL', base .. 'indexing')
   end

@@ -132,7 +132,7 @@ local function note_call()
   has_legacy = legacy
   if called and string.sub(called, -#CALLED_MARK) ~= CALLED_MARK then
     has_legacy = true
-    redis.call('SET', base .. 'legacy', '1', 'PX', LEGACY_MS)
+    set_for('legacy', '1', LEGACY_MS)
     if not legacy then
       publish_to_fleet('legacy')
     end
@@ -339,9 +339,10 @@ local function witness()
   if not record then
     return { 'OK', '' }
   end
-  local reports = base .. 'reports:' .. call.caller .. '@' .. call.epoch
+  local name = 'reports:' .. call.caller .. '@' .. call.epoch
+  local reports = base .. name
   redis.call('ZADD', reports, call.asked, call.witness)
-  redis.call('PEXPIRE', reports, call.lifetime_ms)
+  expire_in(name, tonumber(call.lifetime_ms))
   local since = math.max(tonumber(record.seen), now - call.lifetime_ms)
   if redis.call('ZCOUNT', reports, '(' .. text(since), '+inf') < call.needed then
     return { 'OK', '' }
@@ -452,5 +453,6 @@ table.insert(preparations, function()
   if call.op ~= 'heartbeat' then
     forget_servers()
     repeat_sweeps()
+    sweep_keys(100)
   end
 end)

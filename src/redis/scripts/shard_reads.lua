@@ -140,9 +140,9 @@ end
 -- "some" lasts longer and is never replaced, so a report that is out of date cannot silence a new subscriber.
 local function set_audience()
   if call.audience == 'some' then
-    redis.call('SET', base .. 'audience', 'some', 'PX', 15000)
+    set_for('audience', 'some', 15000)
   elseif call.audience == 'none' and redis.call('GET', base .. 'audience') ~= 'some' then
-    redis.call('SET', base .. 'audience', 'none', 'PX', 5000)
+    set_for('audience', 'none', 5000)
   end
   return { 'OK' }
 end
@@ -178,6 +178,7 @@ end
 
 -- Like every script, it handles the passed deadlines first.
 local function tick()
+  sweep_keys(500)
   ask_for_claims()
   repair_attributes()
   set_audience()

@@ -61,7 +61,7 @@ local function sweep()
     redis.call('HSET', key, unpack(flat(servers[call.caller])))
   end
   if server_copy(call.caller).epoch == call.epoch then
-    redis.call('PEXPIRE', base .. 'server:' .. call.caller, FORGET_MS)
+    expire_in('server:' .. call.caller, FORGET_MS)
     redis.call('SREM', base .. 'claimants', call.caller)
   end
   local reg = registration(call.caller, call.epoch)

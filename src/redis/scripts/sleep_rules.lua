@@ -92,7 +92,7 @@ local function index_sleeping_rooms()
     end
   end
   if #members == SCANNED_CHUNK then
-    redis.call('SET', base .. 'sleep_scan', string.sub(members[#members], 1, 16), 'PX', 60000)
+    set_for('sleep_scan', string.sub(members[#members], 1, 16), 60000)
   else
     redis.call('DEL', base .. 'sleep_scan')
   end
