@@ -41,6 +41,10 @@ pub trait InternalRegistry: Send + Sync {
     fn backend_clock(&self) -> &Clock;
     /// Reads the clocks that this server's clock is compared with.
     fn read_other_clocks(&self) -> Vec<ClockRequest<'_>>;
+    /// Why a server whose rooms sleep must not be the first to register here, and what to do about it.
+    async fn objection_to_sleep(&self) -> AdapterResult<Option<String>> {
+        Ok(None)
+    }
     /// Whether a type has sleeping rooms or a declared rule. Each of its servers must then declare a rule.
     async fn needs_sleep_rule(&self, room_type: &RoomType, consistency: Consistency) -> AdapterResult<bool>;
     /// Declares a server's rule for the sleeping rooms of one type, until its registration ends.

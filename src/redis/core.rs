@@ -4,7 +4,7 @@
 //! server's room count in other shards. The script then changes nothing and reports what is missing. The adapter
 //! fetches that data and calls the script again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{collections::{BTreeMap, BTreeSet}, sync::atomic::AtomicBool};
 
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -58,6 +58,7 @@ pub(super) struct Core {
     pub(super) waiting: Mutex<Option<ProblemGuard>>,
     /// Cancelled once a server has declared that rooms sleep.
     pub(super) rooms_sleep: CancellationToken,
+    pub(super) accepts_no_aof: AtomicBool,
     /// The servers that were registered through this adapter.
     pub(super) own_servers: Mutex<BTreeMap<ServerId, Epoch>>,
     /// The types of named rooms that this adapter's servers can run.
@@ -101,6 +102,7 @@ impl Core {
             vacancies: Vacancies::default(),
             unlisted: Unlisted::default(),
             rooms_sleep: CancellationToken::new(),
+            accepts_no_aof: AtomicBool::new(false),
             link: Mutex::new(None),
             cache: ServerCache::default(),
             own_servers: Mutex::new(BTreeMap::new()),

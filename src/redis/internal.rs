@@ -145,6 +145,9 @@ impl InternalRegistry for Core {
             *self.end_service.lock() = service.cloned();
             Ok(())
         },
+        async fn objection_to_sleep(&self) -> AdapterResult<Option<String>> {
+            self.missing_append_only_file().await
+        },
         async fn needs_sleep_rule(&self, room_type: &RoomType, consistency: Consistency) -> AdapterResult<bool> {
             self.any_shard_needs_rule(room_type, consistency).await
         },

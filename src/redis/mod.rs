@@ -31,6 +31,7 @@ mod data_dir;
 mod data_loss;
 mod endings;
 mod events;
+mod first_start;
 mod fleet;
 mod founding;
 pub(crate) mod growth;
@@ -57,7 +58,7 @@ mod sweeps;
 mod unlisted;
 mod vacancies;
 
-use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::Path, sync::{Arc, atomic::Ordering}, time::Duration};
 
 use tokio_util::task::AbortOnDropHandle;
 
@@ -109,7 +110,6 @@ const RENEWAL_MAX: Duration = Duration::from_secs(5);
 pub struct RedisAdapter {
     core: Arc<Core>,
     session: tokio::sync::Mutex<Option<Arc<Session>>>,
-    accepts_no_aof: bool,
 }
 
 /// The subscriptions and background tasks of a connected adapter.
@@ -136,7 +136,7 @@ impl Drop for LinkGuard<'_> {
 impl RedisAdapter {
     /// Creates an adapter without connecting it.
     pub fn new(options: RedisOptions) -> Self {
-        Self { core: Arc::new(Core::new(options, None)), session: tokio::sync::Mutex::new(None), accepts_no_aof: false }
+        Self { core: Arc::new(Core::new(options, None)), session: tokio::sync::Mutex::new(None) }
     }
 
     /// Creates an adapter that keeps the node's id in a directory, instead of taking it from [`RedisOptions::node_id`].
@@ -149,14 +149,16 @@ impl RedisAdapter {
     pub fn with_data_dir(options: RedisOptions, directory: impl AsRef<Path>) -> AdapterResult<Self> {
         let data_dir = DataDir::open(directory.as_ref())?;
         let core = Core::new(RedisOptions { node_id: data_dir.node_id, ..options }, Some(data_dir));
-        Ok(Self { core: Arc::new(core), session: tokio::sync::Mutex::new(None), accepts_no_aof: false })
+        Ok(Self { core: Arc::new(core), session: tokio::sync::Mutex::new(None) })
     }
 
-    /// Accepts that rooms sleep on a Redis without an append-only file, which some hosted services lack. That is then
-    /// no [problem](crate::guide::problems), although a crash of Redis loses their latest changes. Default off.
+    /// Accepts that rooms sleep on a Redis without an append-only file, which some hosted services lack. A crash of
+    /// Redis then loses their latest changes. Default off: the first server of a new registry refuses to start, and
+    /// later ones report a [problem](crate::guide::problems).
     #[must_use]
     pub fn accept_no_aof(self, accepts: bool) -> Self {
-        Self { accepts_no_aof: accepts, ..self }
+        self.core.accepts_no_aof.store(accepts, Ordering::Relaxed);
+        self
     }
 
     async fn session(&self) -> AdapterResult<Arc<Session>> {
@@ -166,7 +168,11 @@ impl RedisAdapter {
     async fn open_session(&self) -> AdapterResult<Session> {
         let check = |subject| Check::new(Arc::clone(&self.core), subject);
         let permissions = check(Subject::Permissions).run().await;
-        self.check_shard_count().await.map_err(|error| match (error, &permissions.flaw) {
+        let first_calls = async {
+            self.core.refuse_eviction().await?;
+            self.check_shard_count().await
+        };
+        first_calls.await.map_err(|error| match (error, &permissions.flaw) {
             (AdapterError::Startup(problem), Some(missing)) => AdapterError::Startup(format!("{missing}; {problem}")),
             (error, _) => error,
         })?;
@@ -215,7 +221,7 @@ impl RedisAdapter {
 
     fn check_persistence(&self) -> impl Future<Output = ()> + use<> {
         let core = Arc::clone(&self.core);
-        let is_accepted = self.accepts_no_aof;
+        let is_accepted = core.accepts_no_aof.load(Ordering::Relaxed);
         async move {
             if !is_accepted {
                 core.rooms_sleep.cancelled().await;

@@ -171,7 +171,7 @@ pub(crate) struct NodeArguments {
     /// Timeout for a Redis request, including retries [default: 5000]
     #[arg(long, help_heading = "Redis", env = "ROOMRAFT_REDIS_CALL_MAX_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) redis_call_max_ms: Option<i64>,
-    /// Report no problem if rooms sleep on a Redis without an append-only file [default: false]
+    /// Let rooms sleep on a Redis without an append-only file, whose crash loses their latest changes [default: false]
     #[arg(long, help_heading = "Redis", env = "ROOMRAFT_REDIS_ACCEPT_NO_AOF", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) redis_accept_no_aof: Option<bool>,
     /// Time to live in Redis of a room that has an owner, counted from its last change or save, unless its type sleeps.

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::local_server::LocalServer;
 use crate::{
-    adapter::{AdapterResult, Consistency, InternalRegistry},
+    adapter::{AdapterError, AdapterResult, Consistency, InternalRegistry},
     model::{RoomType, ServerEpoch},
     registry::SleepRule,
     util::task::join_all,
@@ -19,6 +19,15 @@ use crate::{
 const PERIOD: Duration = Duration::from_secs(1);
 /// Interval for repeating the declarations to Redis, which may lose them in a failover.
 const REPEAT: Duration = Duration::from_mins(1);
+
+/// Fails if a type sleeps, and the backend is new and would lose its rooms.
+pub(super) async fn refuse_unsafe_sleep(local: &LocalServer) -> AdapterResult<()> {
+    let Some(registry) = local.adapter.internal() else { return Ok(()) };
+    let Some(objection) = registry.objection_to_sleep().await? else { return Ok(()) };
+    let sleeps = |name: &RoomType| local.types.definition(name).is_some_and(|of| of.sleep_rule() != SleepRule::StayAwake);
+    let sleeping = local.types.specs().into_keys().find(sleeps);
+    sleeping.map_or(Ok(()), |name| Err(AdapterError::Startup(format!("room type {}: {objection}", name.defined()))))
+}
 
 /// Keeps this server's rules declared. Returns only if the adapter cannot store them.
 pub(super) async fn keep_declared(local: Arc<LocalServer>) {

@@ -10,7 +10,7 @@ use super::{
     load,
     local_server::{LocalServer, Phase},
     old_failures::retry_old_failures,
-    sleep_rules::keep_declared,
+    sleep_rules::{keep_declared, refuse_unsafe_sleep},
     unreached::watch_members,
 };
 use crate::{
@@ -37,7 +37,7 @@ impl DistributedRoomManager {
     ///
     /// # Errors
     /// The backend's error; `start` may then be called again. `Disconnected` if the manager was stopped.
-    /// `Startup` if an option cannot work.
+    /// `Startup` if an option cannot work, or if a new registry on Redis [would lose rooms](crate::guide::redis#running-on-redis).
     pub async fn start(&self) -> AdapterResult<()> {
         let Parts { local, hosting, lease, events, placement, release_writer, starting, .. } = &*self.parts;
         let _one_at_a_time = local.cancel.run_until_cancelled(starting.lock()).await;
@@ -51,6 +51,7 @@ impl DistributedRoomManager {
         let _again = ResetPhaseGuard(local);
         local.options.check().map_err(AdapterError::Startup)?;
         local.adapter.connect().await?;
+        refuse_unsafe_sleep(local).await?;
         if local.options.router.wants_round_trips() {
             // A Raft learner measures them only once it has been asked.
             local.adapter.round_trips();
