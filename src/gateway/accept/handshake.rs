@@ -22,7 +22,8 @@ pub(in crate::gateway) enum Handshake {
 }
 
 impl Handshake {
-    pub(in crate::gateway) fn of(request: &Request) -> Self {
+    pub(in crate::gateway) fn of(request: &mut Request) -> Self {
+        join_connection_lines(request.headers_mut());
         match create_response_with_body(request, Body::empty) {
             Ok(mut response) => {
                 if let Some(name) = subprotocol(request.headers()) {
@@ -38,6 +39,16 @@ impl Handshake {
             }
             Err(_) => Self::PlainHttp,
         }
+    }
+}
+
+/// Several `Connection` lines are one list (RFC 9110, 5.3), but tungstenite reads only the first.
+fn join_connection_lines(headers: &mut HeaderMap) {
+    let lines: Vec<_> = headers.get_all(header::CONNECTION).iter().map(HeaderValue::as_bytes).collect();
+    if lines.len() > 1
+        && let Ok(joined) = HeaderValue::from_bytes(&lines.join(&b","[..]))
+    {
+        headers.insert(header::CONNECTION, joined);
     }
 }
 

@@ -193,7 +193,7 @@ async fn upgrade(
     mut request: Request,
 ) -> Response {
     accepted.progress.reset();
-    let response = match Handshake::of(&request) {
+    let response = match Handshake::of(&mut request) {
         Handshake::Valid(response) => response,
         Handshake::Invalid(status, problem) => return refuse(status, problem),
         Handshake::PlainHttp => return pages::answer(&shared, &accepted, request).await,
