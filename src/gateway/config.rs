@@ -113,7 +113,8 @@ pub struct GatewayConfig {
     /// Proxies that are trusted to report the player's address, in `X-Forwarded-For` or by the PROXY protocol. Default
     /// none.
     pub trusted_proxies: Vec<AddressRange>,
-    /// The origins from which browsers may connect. Other clients are not affected. Default empty, which allows all.
+    /// The origins from which browsers may connect. Other clients are not affected. Default empty: all pages may
+    /// connect, but the authenticator gets `Cookie` and `Authorization` only from those of the gateway's own host.
     pub origins: Vec<WebOrigin>,
     /// How long the HTTP handshake of a new connection may take. Default 10 s.
     pub handshake_timeout: Duration,

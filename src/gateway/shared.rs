@@ -18,7 +18,7 @@ use tokio_util::task::TaskTracker;
 
 use super::{
     accept::{
-        address_limit::AddressLimit, downloads::Downloads, foreign_origins::ForeignOrigins, readiness::Readiness,
+        address_limit::AddressLimit, downloads::Downloads, readiness::Readiness,
     },
     calls::{blocked_joins::BlockedJoins, budget::CallBudget, room_quota::RoomQuota},
     config::GatewayConfig,
@@ -120,7 +120,6 @@ pub(super) struct Shared {
     pub(super) other_servers: OtherServers,
     pub(super) room_lists: RoomLists,
     pub(super) queues: Queues,
-    pub(super) foreign_origins: ForeignOrigins,
     /// Counts messages received from players.
     pub(super) messages: Counter,
     /// The game's routes for plain HTTP requests.

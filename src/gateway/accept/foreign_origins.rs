@@ -1,35 +1,42 @@
-//! Warns when a web page from another machine connects to a gateway of `dev`. Any page that the developer opens can.
+//! Decides what the web page behind a handshake may do. Any site that a player opens can make the browser connect.
 
-use std::{collections::BTreeSet, net::IpAddr};
+use std::net::IpAddr;
 
-use axum::http::Uri;
-use parking_lot::Mutex;
+use axum::http::{HeaderMap, Uri, header};
 
-/// Limits the warnings, since a site can have any number of subdomains.
-const ORIGINS_MAX: usize = 256;
-const ORIGIN_BYTES_MAX: usize = 300;
+use super::web_origin::WebOrigin;
+use crate::util::log_limit::log_limited;
 
-/// The origins that have had their warning.
-#[derive(Debug, Default)]
-pub(in crate::gateway) struct ForeignOrigins(Mutex<BTreeSet<String>>);
-
-impl ForeignOrigins {
-    pub(super) fn warn_once(&self, header: &[u8]) {
-        let origin = String::from_utf8_lossy(header.get(..ORIGIN_BYTES_MAX).unwrap_or(header)).to_ascii_lowercase();
-        let mut warned = self.0.lock();
-        if !is_local(&origin) && warned.len() < ORIGINS_MAX && warned.insert(origin.clone()) {
-            tracing::warn!(
-                origin,
-                "a web page that this machine does not serve has connected: to refuse such pages, \
-                 list yours in --origins (embedded: `GatewayConfig::origins`)"
-            );
-        }
+/// Returns whether the page may connect. A page of another host that is not `listed` loses the credentials that a
+/// browser adds by itself, so that it cannot play as its visitor.
+pub(super) fn screen(headers: &mut HeaderMap, listed: &[WebOrigin], is_dev: bool) -> bool {
+    let Some(origin) = headers.get(header::ORIGIN).cloned() else { return true };
+    if !listed.is_empty() {
+        return listed.iter().any(|listed| listed.is(origin.as_bytes()));
     }
+    // The origin `null` has no host of its own: any page can create a sandboxed frame.
+    let page = host(origin.as_bytes()).filter(|page| page != "null");
+    // Ports are not compared: proxies leave them out, and cookies ignore them.
+    let mut asked_for = ["host", "x-forwarded-host"].into_iter().filter_map(|name| host(headers.get(name)?.as_bytes()));
+    let is_own = asked_for.any(|own| Some(own) == page);
+    if is_dev {
+        // Anybody can point a name at this machine, so only its addresses count.
+        let is_trusted = |page: String| {
+            let address = page.trim_matches(['[', ']']).parse::<IpAddr>();
+            page.rsplit('.').next() == Some("localhost") || address.is_ok_and(|address| address.is_loopback() || is_own)
+        };
+        return page.is_some_and(is_trusted);
+    }
+    if !is_own && [header::COOKIE, header::AUTHORIZATION].map(|name| headers.remove(name).is_some()).contains(&true) {
+        log_limited!(
+            info, ?origin,
+            "the cookies and credentials of another host's page are ignored: if it is yours, list it in --origins \
+             (embedded: `GatewayConfig::origins`)"
+        );
+    }
+    true
 }
 
-/// The origin `null` is not local: any page can create a sandboxed frame.
-fn is_local(origin: &str) -> bool {
-    let Ok(uri) = origin.parse::<Uri>() else { return false };
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-    host.rsplit('.').next() == Some("localhost") || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+fn host(address: &[u8]) -> Option<String> {
+    Some(Uri::try_from(address).ok()?.host()?.to_ascii_lowercase())
 }

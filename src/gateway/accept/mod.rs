@@ -12,7 +12,7 @@ pub(super) mod address;
 pub(super) mod address_limit;
 pub(super) mod certificate;
 pub(super) mod downloads;
-pub(super) mod foreign_origins;
+mod foreign_origins;
 mod handshake;
 mod pages;
 mod place;
@@ -34,7 +34,7 @@ use std::{
 use axum::{
     Extension, Router,
     extract::{Request, State},
-    http::{StatusCode, header},
+    http::StatusCode,
     response::Response,
 };
 use futures_util::future::join;
@@ -203,16 +203,9 @@ async fn upgrade(
         Ok(permit) => permit,
         Err((status, problem)) => return refuse(status, &problem),
     };
-    let page = request.headers().get(header::ORIGIN);
-    if let Some(page) = page
-        && !shared.config.origins.is_empty()
-        && !shared.config.origins.iter().any(|origin| origin.is(page.as_bytes()))
-    {
+    if !foreign_origins::screen(request.headers_mut(), &shared.config.origins, shared.manager.is_dev()) {
         let text = "this gateway does not serve players of this web page: its operator can add the page to --origins";
         return refuse(StatusCode::FORBIDDEN, text);
-    }
-    if let Some(page) = page.filter(|_| shared.config.origins.is_empty() && shared.manager.is_dev()) {
-        shared.foreign_origins.warn_once(page.as_bytes());
     }
     let mut visitor = Visitor {
         remote: sender.address,

@@ -223,7 +223,7 @@ pub(crate) struct NodeArguments {
     #[serde(deserialize_with = "one_or_many")]
     pub(crate) trusted_proxies: Option<Vec<String>>,
     /// Web origins that may connect, such as `https://play.example.com`, or `null` for all local files and sandboxed
-    /// frames; does not restrict non-browser clients [default: all]
+    /// frames; does not restrict non-browser clients [default: all, but cookies count only for pages of this host]
     #[arg(long, help_heading = "Players", env = "ROOMRAFT_ORIGINS", value_name = "URL,…", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many")]
     pub(crate) origins: Option<Vec<String>>,
