@@ -80,7 +80,7 @@ impl FromStr for RedirectPolicy {
 /// The address, TLS and limits of a gateway. Times are at least 1 ms, and may be `Duration::MAX`.
 #[derive(Debug, Clone)]
 pub struct GatewayConfig {
-    /// The address to listen on; port 0 picks a free port. Default 127.0.0.1:3000.
+    /// The address to listen on; port 0 picks a free port. Default 0.0.0.0:3000: every IPv4 address of this machine.
     pub listen: SocketAddr,
     /// The certificate and key with which players connect over `wss://`. Default none.
     pub tls: Option<GatewayTls>,
@@ -141,7 +141,7 @@ impl GatewayConfig {
 impl Default for GatewayConfig {
     fn default() -> Self {
         Self {
-            listen: SocketAddr::from(([127, 0, 0, 1], 3000)),
+            listen: SocketAddr::from(([0, 0, 0, 0], 3000)),
             tls: None,
             message_bytes_max: MESSAGE_BYTES_MAX,
             player_data_bytes_max: 16 * 1024,

@@ -2,7 +2,7 @@
 
 use std::{
     fmt,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
+    net::{IpAddr, SocketAddr},
     sync::Arc,
 };
 
@@ -31,10 +31,7 @@ pub const DEFAULT_TICK_RATE: u32 = 20;
 /// The options of a [`Server`].
 pub struct ServerBuilder {
     gateway: GatewayConfig,
-    address: IpAddr,
-    port: u16,
     tick_rate: u32,
-    duplicate_join_policy: DuplicateJoinPolicy,
     authenticator: Arc<dyn Authenticator>,
     hooks: Hooks,
     adapter: Option<Arc<dyn DistributedAdapter>>,
@@ -53,10 +50,7 @@ impl Default for ServerBuilder {
     fn default() -> Self {
         Self {
             gateway: GatewayConfig::default(),
-            address: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
-            port: DEFAULT_PORT,
             tick_rate: DEFAULT_TICK_RATE,
-            duplicate_join_policy: DuplicateJoinPolicy::default(),
             authenticator: Arc::new(NoLogin),
             hooks: Hooks::default(),
             adapter: None,
@@ -77,14 +71,14 @@ impl ServerBuilder {
     /// The port for players; 0 picks a free one. Default [`DEFAULT_PORT`].
     #[must_use]
     pub fn port(mut self, port: u16) -> Self {
-        self.port = port;
+        self.gateway.listen.set_port(port);
         self
     }
 
     /// The address to listen on. Default `0.0.0.0`: every IPv4 address of this machine.
     #[must_use]
     pub fn bind_address(mut self, address: IpAddr) -> Self {
-        self.address = address;
+        self.gateway.listen.set_ip(address);
         self
     }
 
@@ -99,7 +93,7 @@ impl ServerBuilder {
     /// The policy for a player who joins a room while already in another. Default auto-leave.
     #[must_use]
     pub fn duplicate_join_policy(mut self, policy: DuplicateJoinPolicy) -> Self {
-        self.duplicate_join_policy = policy;
+        self.gateway.duplicate_join_policy = policy;
         self
     }
 
@@ -177,10 +171,17 @@ impl ServerBuilder {
         self
     }
 
-    /// Sets TLS and the limits for player connections. The fields `listen` and `duplicate_join_policy` of `config` are
-    /// ignored.
+    /// Sets the address, TLS and the limits for player connections. If `listen` or `duplicate_join_policy` has its
+    /// default, what an earlier call has set stays.
     #[must_use]
-    pub fn gateway(mut self, config: GatewayConfig) -> Self {
+    pub fn gateway(mut self, mut config: GatewayConfig) -> Self {
+        let default = GatewayConfig::default();
+        if config.listen == default.listen {
+            config.listen = self.gateway.listen;
+        }
+        if config.duplicate_join_policy == default.duplicate_join_policy {
+            config.duplicate_join_policy = self.gateway.duplicate_join_policy;
+        }
         self.gateway = config;
         self
     }
@@ -230,9 +231,7 @@ impl ServerBuilder {
     }
 
     async fn build_parts(self) -> Result<Parts, ServerError> {
-        let listen = SocketAddr::new(self.address, self.port);
-        let policy = self.duplicate_join_policy;
-        let config = GatewayConfig { listen, duplicate_join_policy: policy, ..self.gateway };
+        let config = self.gateway;
         let has_tls = config.tls.is_some();
         let bound = if self.listens { Gateway::bind(config).await? } else { BoundGateway::without_listener(config) };
         let bound = bound.with_rooms_per_address(self.rooms_per_address).with_files(self.files);
@@ -290,7 +289,7 @@ async fn bind_ops(address: SocketAddr) -> Result<(OpsListener, SocketAddr), Serv
 impl fmt::Debug for ServerBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ServerBuilder")
-            .field("address", &SocketAddr::new(self.address, self.port))
+            .field("address", &self.gateway.listen)
             .field("distributed", &self.options)
             .finish_non_exhaustive()
     }

@@ -6,7 +6,6 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 use nix::sys::signal::Signal;
 use roomraft::{
     axum::{Router, routing::get},
-    gateway::{Gateway, GatewayConfig},
     ops::{OpsListener, OpsState},
     prelude::*,
 };
@@ -79,7 +78,6 @@ async fn application(adapter: &str, flags: &[&str]) -> (TempDir, Node) {
 fn futures_that_start_or_stop_something_are_send(
     game: Game,
     server: &Server,
-    gateway: &Gateway,
     raft: &RaftAdapter,
     listener: OpsListener,
     state: OpsState,
@@ -90,7 +88,6 @@ fn futures_that_start_or_stop_something_are_send(
     are_send((Server::builder().build(), server.start(), server.drain(), server.ended(), server.stop(true)));
     are_send((manager.start(), manager.drain(), manager.stop(true)));
     are_send((raft.connect(), raft.leave(), raft.disconnect()));
-    are_send((Gateway::bind(GatewayConfig::default()), gateway.stop()));
     are_send((OpsListener::bind(free_address()), listener.serve(state, CancellationToken::new())));
 }
 

@@ -316,7 +316,7 @@ fn gateway(given: &NodeArguments) -> Result<GatewayConfig, ConfigError> {
         duplicate_join_policy: parsed_or_default("duplicate-join-policy", given.duplicate_join_policy.as_deref())?,
         ..GatewayConfig::default()
     };
-    config.listen = socket("gateway", given.gateway.as_deref(), config.listen)?;
+    config.listen = socket("gateway", given.gateway.as_deref(), loopback(config.listen.port()))?;
     config.connections_max = number("connections-max", given.connections_max, config.connections_max, 1..=1_000_000)?;
     config.message_bytes_max =
         number("message-bytes-max", given.message_bytes_max, config.message_bytes_max, 1024..=64 << 20)?;
