@@ -32,7 +32,6 @@ pub(super) struct Memory {
     pub(super) handshake: Duration,
     /// The token of the player's login.
     pub(super) login: Option<String>,
-    has_warned_of_plain_redirect: bool,
 }
 
 impl std::fmt::Debug for Memory {
@@ -43,7 +42,7 @@ impl std::fmt::Debug for Memory {
 
 impl Context {
     pub(super) fn new(network: Arc<dyn Network>, addresses: AddressBook, config: ClientConfig, handle: Handle) -> Self {
-        let memory = Memory { addresses, handshake: Duration::ZERO, login: None, has_warned_of_plain_redirect: false };
+        let memory = Memory { addresses, handshake: Duration::ZERO, login: None };
         let memory = Arc::new(Mutex::new(memory));
         Self { network, config: Arc::new(config.capped()), roots: Arc::default(), handle, memory }
     }
@@ -62,18 +61,9 @@ impl Context {
     /// Returns the URL for an address to which the server at `from` redirects.
     pub(super) fn redirect_target(&self, address: &str, from: &str) -> Result<String, ClientError> {
         let url = self.memory.lock().addresses.resolve(address, from)?;
-        if !address::is_secure(from) || address::is_secure(&url) {
-            return Ok(url);
-        }
-        if self.handle == Handle::Lobby {
-            return Err(address::invalid(address, "a redirect must not lead from wss to ws"));
-        }
-        // A `Client` follows such a redirect, without the query of its address.
-        if !std::mem::replace(&mut self.memory.lock().has_warned_of_plain_redirect, true) {
-            tracing::warn!(
-                to = address::without_query(&url),
-                "a redirect leads from wss to ws, where tokens are unencrypted: correct that server's --public-address"
-            );
+        if address::is_secure(from) && !address::is_secure(&url) {
+            let problem = "a redirect must not lead from wss to ws: correct that server's --public-address";
+            return Err(address::invalid(address, problem));
         }
         Ok(url)
     }
@@ -152,17 +142,13 @@ mod tests {
     use crate::client::net::system::System;
 
     #[tokio::test]
-    async fn client_warns_once_of_redirects_from_wss_to_ws() {
-        let log = tempfile::NamedTempFile::new().unwrap();
-        let _logging =
-            tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish());
+    async fn client_refuses_a_redirect_from_wss_to_ws() {
         let from = "wss://a/?token=secret";
         let network = Arc::new(System::current().unwrap());
         let addresses = AddressBook::new([from.to_owned()]).unwrap();
         let context = Context::new(network, addresses, ClientConfig::default(), Handle::Client);
-        let targets = ["b", "ws://c", "ws://d"].map(|address| context.redirect_target(address, from).unwrap());
-        assert_eq!(targets, ["wss://b/?token=secret", "ws://c/", "ws://d/"]);
-        let log = std::fs::read_to_string(log.path()).unwrap();
-        assert!(log.lines().count() == 1 && log.contains("--public-address") && log.contains("ws://c/"), "{log}");
+        assert_eq!(context.redirect_target("b", from).unwrap(), "wss://b/?token=secret");
+        let refusal = context.redirect_target("ws://c", from).unwrap_err().to_string();
+        assert!(refusal.contains("--public-address"), "{refusal}");
     }
 }

@@ -73,21 +73,20 @@ test("a join fails at once if its only address or redirect is blocked", async ()
   }
 })
 
-test("redirects from wss: to ws: are followed, with one warning that hides the login", async () => {
+test("a redirect from wss: to ws: fails the join, and says what to correct", async () => {
   const network = new Network({ a: redirectsTo("ws://b"), b: {} })
-  const client = new Client("wss://a?token=secret")
-  for (let joins = 0; joins < 2; joins++) assert.equal((await network.run(client.join("room"))).address, "ws://b/?token=secret")
-  assert.equal(network.warnings.length, 1)
-  assert.match(network.warnings[0], /to ws:\/\/b\/, .*--public-address/)
+  await assert.rejects(network.join("wss://a?token=secret"), { code: "INVALID_REQUEST", message: /ws:\/\/b.*--public-address/ })
+  assert.equal(network.last.url, "wss://a/?token=secret")
 })
 
-test("a room that moves causes that warning only if the connection loses its encryption", async () => {
-  for (const [from, address, warnings] of [["wss://a", "ws://b", 1], ["wss://a", "b", 0], ["ws://a", "ws://b", 0]]) {
+test("a room that moves is followed unless the connection would lose its encryption", async () => {
+  for (const [from, address, target] of [["wss://a", "ws://b", "wss://a/"], ["wss://a", "b", "wss://b/"], ["ws://a", "ws://b", "ws://b/"]]) {
     const network = new Network({ a: {}, b: {} })
     const room = await network.join(from)
-    network.last.receive(3, "$redirect", { address })
-    await network.until(() => room.status === "playing" && room.address.endsWith("//b/"))
-    assert.equal(network.warnings.length, warnings, `${from} to ${address}`)
+    const first = network.last
+    first.receive(3, "$redirect", { address })
+    await network.until(() => room.status === "playing" && network.last !== first)
+    assert.equal(room.address, target)
   }
 })
 

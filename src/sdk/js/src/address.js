@@ -23,13 +23,18 @@ export function resolveAddress(address) {
 
 /**
  * Resolves the target of a redirect. It inherits the scheme, and the query, which may hold the login.
+ * Returns nothing if it is invalid, or would take tokens from an encrypted connection to a plain one.
  * @param {string} address
  * @param {string} from The URL of the server that redirects.
  */
 export function resolveRedirect(address, from) {
   const { scheme, query } = parseUrl(from)
-  const url = socketUrl(address.trim(), scheme)
-  return formatUrl({ ...url, query: url.query || query })
+  try {
+    const url = socketUrl(address.trim(), scheme)
+    return scheme === "wss" && url.scheme !== "wss" ? undefined : formatUrl({ ...url, query: url.query || query })
+  } catch {
+    return undefined
+  }
 }
 
 /**

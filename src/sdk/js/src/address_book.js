@@ -1,6 +1,5 @@
 import { resolveRedirect, shuffled, withoutQuery } from "./address.js"
 import { untilShown } from "./page_cache.js"
-import { warn } from "./runtime.js"
 import { parseUrl } from "./url.js"
 
 /** The newest announcement, and a few from earlier ones: it may have been made while a server was restarting. */
@@ -14,7 +13,6 @@ export class AddressBook {
   #learned = []
   /** @type {Map<string, number>} When each URL failed, oldest first. */
   #failedAt = new Map()
-  #hasWarned = false
 
   /** @param {string[]} given */
   constructor(given) {
@@ -32,20 +30,6 @@ export class AddressBook {
   learn(addresses, from) {
     const urls = addresses.flatMap((address) => this.#usable(address, from))
     this.#learned = Array.from(new Set(urls.concat(this.#learned))).slice(0, LEARNED_MAX)
-  }
-
-  /**
-   * Returns the URL of a redirect that the client is about to follow.
-   * @param {string} address
-   * @param {string} from The URL of the server that redirects.
-   */
-  redirectTarget(address, from) {
-    const url = resolveRedirect(address, from)
-    if (isDowngrade(from, url) && !this.#hasWarned) {
-      this.#hasWarned = true
-      warn(`a redirect leads from wss: to ${withoutQuery(url)}, where the login is not encrypted: correct that server's --public-address`)
-    }
-    return url
   }
 
   /**
@@ -91,17 +75,7 @@ export class AddressBook {
 
   /** @param {string} address @param {string} from */
   #usable(address, from) {
-    try {
-      const url = resolveRedirect(address, from)
-      // Session and login tokens must not leave an encrypted connection for a plain one.
-      return isDowngrade(from, url) || this.#given.some((given) => parseUrl(given).host === parseUrl(url).host) ? [] : [url]
-    } catch {
-      return []
-    }
+    const url = resolveRedirect(address, from)
+    return url && !this.#given.some((given) => parseUrl(given).host === parseUrl(url).host) ? [url] : []
   }
-}
-
-/** @param {string} from @param {string} to */
-function isDowngrade(from, to) {
-  return from.startsWith("wss:") && !to.startsWith("wss:")
 }

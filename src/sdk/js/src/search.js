@@ -165,7 +165,11 @@ export class Search {
    * @param {Link} link @param {Call} call @param {string} address @param {Offer} [offer]
    */
   async #follow(link, call, address, offer) {
-    const target = this.#config.addresses.redirectTarget(address, link.url)
+    const target = resolveRedirect(address, link.url)
+    if (!target) {
+      const problem = `"${address}" is invalid or not encrypted: correct that server's --public-address`
+      throw new BlockedAddressError("INVALID_REQUEST", `the redirect to ${problem}`)
+    }
     if (offer && target === link.url) throw new RoomraftError("UNAVAILABLE", `${withoutQuery(target)} redirects to itself`)
     if (offer && call.name === "ReconnectRoom") offer.call = avoiding(offer.call, address)
     // The server may not know yet that the room's owner is dead. If so, it is told on the same connection.
