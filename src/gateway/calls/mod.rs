@@ -6,12 +6,13 @@
 //! | the connection's seat, also while its room moves | `seat`, `returning` |
 //! | lists and descriptions of rooms | `listing`, `room_info` |
 //! | matchmaking | `queueing` |
-//! | limits for each address | `budget`, `room_quota` |
+//! | limits for each address | `budget`, `room_quota`, `last_places` |
 
 pub(super) mod blocked_joins;
 pub(super) mod budget;
 mod fallback;
 mod joining;
+mod last_places;
 mod listing;
 mod queueing;
 mod returning;

@@ -3,6 +3,9 @@
 //! A new match counts against the address of each of its players. A waiting ticket counts as 1/n of a room, where n is
 //! the queue's minimum match size.
 //!
+//! A fixed limit cannot tell a school from somebody who fills a small cluster. So the cluster's last places are also
+//! kept from an address that has more rooms than are free: see `last_places`.
+//!
 //! A room counts until it ends or is parked, even after its creator has left. A sleeping room keeps using disk space,
 //! so it counts for another day. Not every backend notifies a gateway when a room ends elsewhere. The gateway therefore
 //! looks up an address's rooms when the address reaches its limit, and all rooms once a minute to free memory.
@@ -18,11 +21,12 @@ use std::{
 use parking_lot::Mutex;
 use tokio::{
     sync::Notify,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 
+use super::last_places::Places;
 use crate::{
-    adapter::{AdapterResult, Consistency},
+    adapter::{AdapterResult, Consistency, Freshness},
     matchmaking::Deposit,
     model::{RoomId, RoomRegistration, RoomState},
     room::{DistributedRoomManager, RoomBudget},
@@ -37,6 +41,8 @@ const LOOKUP_BATCH: usize = 32;
 /// Pause between two registry lookups of an address's rooms. The pause is multiplied by the number of rooms. This
 /// limits the registry reads that rejected joins can cause.
 const PAUSE_PER_ROOM: Duration = Duration::from_millis(1);
+/// How long a join waits for the servers' loads. Without them, only the fixed limit applies.
+const LOADS_MAX: Duration = Duration::from_secs(1);
 /// Usage is counted in fractions of a room; one room is this many parts.
 const ROOM: usize = 10_000;
 
@@ -100,10 +106,10 @@ impl RoomQuota {
         let Some(number) = self.account_number(address) else {
             return Admission { budget: RoomBudget::Unlimited, granted: None };
         };
-        let granted = self.grant(address, number, Claim::Join).await;
-        let budget =
-            if granted.is_some() { RoomBudget::Counted(Arc::default()) } else { RoomBudget::Exhausted(self.limit) };
-        Admission { budget, granted }
+        match self.grant(address, number, Claim::Join).await {
+            Ok(granted) => Admission { budget: RoomBudget::Counted(Arc::default()), granted: Some(granted) },
+            Err(refusal) => Admission { budget: RoomBudget::Exhausted(refusal), granted: None },
+        }
     }
 
     /// Reserves quota for a ticket in a queue whose smallest match has `players_min` players. Returns `None` if the
@@ -113,14 +119,8 @@ impl RoomQuota {
     /// A message for the player, if the address is at its limit.
     pub(super) async fn admit_ticket(&self, address: IpAddr, players_min: usize) -> Result<Option<Deposit>, String> {
         let Some(number) = self.account_number(address) else { return Ok(None) };
-        match self.grant(address, number, Claim::Ticket { parts: ROOM / players_min }).await {
-            Some(granted) => Ok(Some(Deposit::new(number, granted))),
-            None => Err(format!(
-                "the rooms, matches and tickets of your network address have reached the limit of {} rooms \
-                 (--rooms-per-address): wait until one ends",
-                self.limit
-            )),
-        }
+        let granted = self.grant(address, number, Claim::Ticket { parts: ROOM / players_min }).await?;
+        Ok(Some(Deposit::new(number, granted)))
     }
 
     /// Charges a match's room to account `number`, even if the matched ticket no longer exists.
@@ -149,27 +149,75 @@ impl RoomQuota {
         (self.limit > 0 && !address.is_loopback()).then(|| self.hasher.hash_one(address))
     }
 
-    /// Reserves quota for `claim`; `None` if the address is at its limit. If the result depends on joins in progress,
-    /// waits for them to finish.
-    async fn grant(&self, address: IpAddr, number: u64, claim: Claim) -> Option<Granted> {
+    /// Reserves quota for `claim`, or tells the player why not. If the result depends on joins in progress, waits for
+    /// them to finish.
+    async fn grant(&self, address: IpAddr, number: u64, claim: Claim) -> Result<Granted, String> {
         let account = Arc::clone(self.accounts.lock().entry(number).or_default());
-        let limit = self.limit.saturating_mul(ROOM);
         let mut next_refresh = account.next_refresh.lock().await;
-        if account.usage.lock().total() + claim.parts() > limit && next_refresh.is_none_or(|due| due <= Instant::now())
-        {
-            self.refresh(&account).await;
-            let rooms = u32::try_from(account.usage.lock().rooms.len()).unwrap_or(u32::MAX);
-            *next_refresh = Some(Instant::now() + PAUSE_PER_ROOM * rooms);
+        let mut may_refresh = next_refresh.is_none_or(|due| due <= Instant::now());
+        loop {
+            let share = self.share(&account).await;
+            let limit = self.limit.saturating_mul(ROOM).min(share);
+            let Err(joins) = account.begin(claim, limit) else {
+                return Ok(Granted { account: Arc::clone(&account), claim });
+            };
+            if std::mem::take(&mut may_refresh) {
+                self.refresh(&account).await;
+                let rooms = u32::try_from(account.usage.lock().rooms.len()).unwrap_or(u32::MAX);
+                *next_refresh = Some(Instant::now() + PAUSE_PER_ROOM * rooms);
+            } else if joins > 0 {
+                account.join_finished.notified().await;
+            } else {
+                return Err(self.refusal(address, limit == share));
+            }
         }
-        if account.begin(claim, limit).await {
-            return Some(Granted { account: Arc::clone(&account), claim });
+    }
+
+    /// The usage that the cluster's free places allow this account.
+    async fn share(&self, account: &Account) -> usize {
+        let (lasting, awake, joins) = {
+            let usage = account.usage.lock();
+            (usage.lasting(), usage.rooms.len() + usage.tickets / ROOM, usage.joins)
+        };
+        let others_want_rooms = self.accounts.lock().len() > 1;
+        let places = if awake + joins == 0 { None } else { self.scarce_places(awake, joins).await };
+        let left = places.and_then(|places| places.left_for(awake, others_want_rooms));
+        left.map_or(usize::MAX, |rooms| lasting.saturating_add(rooms.saturating_mul(ROOM)))
+    }
+
+    /// Reads the other servers only if this one is busy, so that a join costs no more in a large fleet.
+    async fn scarce_places(&self, rooms: usize, joins: usize) -> Option<Places> {
+        let read = async |freshness| {
+            let servers = timeout(LOADS_MAX, self.manager.adapter().server_list(freshness)).await.ok()?.ok()?;
+            Some(Places::of(&servers))
+        };
+        if !self.manager.is_mostly_full_with(joins) || read(Freshness::Cached).await?.are_ample_for(rooms + joins) {
+            return None;
+        }
+        read(Freshness::Current).await
+    }
+
+    fn refusal(&self, address: IpAddr, is_for_last_places: bool) -> String {
+        let (address, limit) = (customer_address(address), self.limit);
+        if is_for_last_places {
+            log_limited!(
+                warn, %address,
+                "the servers' last places are kept from an address with many rooms: raise --capacity. If it is a proxy, \
+                 list it in --trusted-proxies (embedded: `ManagerOptions::capacity`, `GatewayConfig::trusted_proxies`)"
+            );
+            return "the servers are nearly full, and your network address has more rooms than are free: join an existing \
+                    room, or wait until one ends"
+                .to_owned();
         }
         log_limited!(
-            warn, address = %customer_address(address), limit = self.limit,
+            warn, %address, limit,
             "an address has reached --rooms-per-address. If it is a proxy, list it in --trusted-proxies \
              (embedded: `ServerBuilder::rooms_per_address`, `GatewayConfig::trusted_proxies`)"
         );
-        None
+        format!(
+            "your network address has {limit} rooms, with its matches and tickets, which is the limit (--rooms-per-address): \
+             join an existing room, or wait until one ends"
+        )
     }
 
     async fn refresh(&self, account: &Account) {
@@ -203,25 +251,18 @@ impl RoomQuota {
 }
 
 impl Account {
-    /// Adds `claim` to the account's usage. If only joins in progress prevent the claim from fitting within `limit`,
-    /// waits for those joins to finish. Returns `false` if the claim does not fit.
-    async fn begin(&self, claim: Claim, limit: usize) -> bool {
-        loop {
-            {
-                let mut usage = self.usage.lock();
-                if usage.lasting() + claim.parts() > limit {
-                    return false;
-                }
-                if usage.total() + claim.parts() <= limit {
-                    match claim {
-                        Claim::Join => usage.joins += 1,
-                        Claim::Ticket { parts } => usage.tickets += parts,
-                    }
-                    return true;
-                }
-            }
-            self.join_finished.notified().await;
+    /// Adds `claim` to the account's usage if it fits within `limit`. Otherwise fails with the number of joins in
+    /// progress whose end may make it fit.
+    fn begin(&self, claim: Claim, limit: usize) -> Result<(), usize> {
+        let mut usage = self.usage.lock();
+        if usage.total() + claim.parts() > limit {
+            return Err(if usage.lasting() + claim.parts() > limit { 0 } else { usage.joins });
         }
+        match claim {
+            Claim::Join => usage.joins += 1,
+            Claim::Ticket { parts } => usage.tickets += parts,
+        }
+        Ok(())
     }
 }
 

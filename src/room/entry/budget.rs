@@ -12,19 +12,16 @@ pub(crate) enum RoomBudget {
     Unlimited,
     /// The join may create rooms, and records them in this list.
     Counted(Arc<Mutex<Vec<RoomId>>>),
-    /// The join may only enter existing rooms, because the client's address has reached its room limit. Holds the
-    /// limit.
-    Exhausted(usize),
+    /// The join may only enter existing rooms, because the client's address has too many. Holds the message for
+    /// the player.
+    Exhausted(String),
 }
 
 impl RoomBudget {
     pub(crate) fn check(&self) -> Result<(), JoinError> {
-        let Self::Exhausted(limit) = self else { return Ok(()) };
+        let Self::Exhausted(refusal) = self else { return Ok(()) };
         // Return `Invalid`, because clients would retry after `Unavailable`.
-        Err(JoinError::Invalid(format!(
-            "your network address has {limit} rooms, with its matches and tickets, which is the limit (--rooms-per-address): \
-             join an existing room, or wait until one ends"
-        )))
+        Err(JoinError::Invalid(refusal.clone()))
     }
 
     pub(crate) fn record(&self, room_id: &RoomId) {

@@ -380,6 +380,11 @@ impl DistributedRoomManager {
         self.parts.local.shared.standby.get_or_init(|| standby);
     }
 
+    /// Whether this server would use three quarters of its capacity with so many further rooms.
+    pub(crate) fn is_mostly_full_with(&self, further: usize) -> bool {
+        self.parts.hosting.table.len() + further >= self.parts.local.capacity() as usize / 4 * 3
+    }
+
     /// The servers that are online.
     pub async fn servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
         self.parts.local.adapter.servers(Consistency::Linearizable).await
