@@ -125,6 +125,7 @@ async fn build(name: &str, address: SocketAddr, backend: &[&str]) -> Result<Serv
     let adapter: Arc<dyn DistributedAdapter> = match *backend {
         ["memory"] => return Ok(builder.build().await?),
         ["redis", url] => {
+            // Pads sleep, so this Redis needs `appendonly yes`.
             // Shorter than the clients' `call_timeout`, so that their requests outlast a crash.
             let options = RedisOptions { server_ttl: Duration::from_secs(3), ..RedisOptions::new([url]) };
             Arc::new(RedisAdapter::with_data_dir(options, data_dir)?)

@@ -141,8 +141,9 @@ impl RawSnapshot {
 
     /// The JSON before and after the state, without the logins and the closing brace.
     fn around_state(&self) -> (String, String) {
-        let Self { room_id, room_type, content: SnapshotContent { players, was_joined, .. }, version, timestamp, .. } =
-            self;
+        let Self {
+            room_id, room_type, content: SnapshotContent { players, was_joined, .. }, version, timestamp, ..
+        } = self;
         let head = format!(r#"{{"roomId":{},"roomType":{},"state":"#, json!(room_id), json!(room_type));
         let tail =
             format!(r#","players":{players},"wasJoined":{was_joined},"version":{version},"timestamp":{timestamp}"#);

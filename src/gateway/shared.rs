@@ -17,9 +17,7 @@ use tokio::{
 use tokio_util::task::TaskTracker;
 
 use super::{
-    accept::{
-        address_limit::AddressLimit, downloads::Downloads, readiness::Readiness,
-    },
+    accept::{address_limit::AddressLimit, downloads::Downloads, readiness::Readiness},
     calls::{blocked_joins::BlockedJoins, budget::CallBudget, room_quota::RoomQuota},
     config::GatewayConfig,
     login::{AuthError, Authenticator, User},

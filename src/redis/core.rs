@@ -4,7 +4,10 @@
 //! server's room count in other shards. The script then changes nothing and reports what is missing. The adapter
 //! fetches that data and calls the script again.
 
-use std::{collections::{BTreeMap, BTreeSet}, sync::atomic::AtomicBool};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::atomic::AtomicBool,
+};
 
 use parking_lot::Mutex;
 use serde_json::Value;

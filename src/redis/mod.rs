@@ -58,7 +58,12 @@ mod sweeps;
 mod unlisted;
 mod vacancies;
 
-use std::{collections::BTreeMap, path::Path, sync::{Arc, atomic::Ordering}, time::Duration};
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use tokio_util::task::AbortOnDropHandle;
 

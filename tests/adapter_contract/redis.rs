@@ -62,7 +62,7 @@ fn handles<A: DistributedAdapter>(urls: &[String], shards: u32, wrap: fn(RedisAd
             prefix: prefix.clone(),
             ..RedisOptions::new(urls)
         };
-        wrap(RedisAdapter::new(options))
+        wrap(RedisAdapter::new(options).accept_no_aof(true))
     };
     Backend::new([handle(), handle(), handle()], handle()).without_skips().shards(usize::try_from(shards).unwrap())
 }

@@ -92,6 +92,8 @@ async fn log_names_a_dead_server_and_the_new_leader() {
 #[ignore = "needs redis-server"]
 async fn redis_that_evicts_is_a_problem_until_it_is_corrected() {
     let redis = RedisServer::start(&["--maxmemory-policy", "allkeys-lru"]);
+    // A new registry would be refused.
+    redis.cli(&["set", "dist:{servers}:shards_per_type", "1"]);
     let cluster = Cluster::started(1, &["--adapter", "redis", "--redis-url", &redis.url()]).await;
     until_listed(cluster.any(), "unsafe_redis", "noeviction").await;
     redis.cli(&["config", "set", "maxmemory-policy", "noeviction"]);

@@ -265,15 +265,19 @@ async fn log_line(node: &Node, text: &str) -> String {
 }
 
 #[tokio::test]
-async fn each_foreign_origin_gets_one_warning() {
+async fn only_pages_of_this_machine_connect() {
     let (_folder, node) = game(&[]).await;
-    let local = ["http://localhost:5173", "http://127.0.0.1", "http://[::1]:80", "http://game.localhost"];
-    for origin in local.into_iter().chain(["null", "null", "https://localhost.example"]) {
+    let connects = async |origin: &str| {
         let request = ClientRequestBuilder::new(format!("ws://{}/", node.gateway).parse().expect("a URL"));
-        connect_async(request.with_header("Origin", origin)).await.expect("it may connect");
+        connect_async(request.with_header("Origin", origin)).await.is_ok()
+    };
+    for origin in ["http://localhost:5173", "http://127.0.0.1", "http://[::1]:80", "http://game.localhost"] {
+        assert!(connects(origin).await, "{origin}");
     }
-    assert!(log_line(&node, "https://localhost.example").await.contains("WARN"));
-    assert_eq!(node.log().matches("list yours in --origins").count(), 2);
+    for origin in ["https://localhost.example", "null", "http://192.0.2.1"] {
+        assert!(!connects(origin).await, "{origin}");
+    }
+    assert!(log_line(&node, "https://localhost.example").await.contains("--origins"));
 }
 
 #[tokio::test]

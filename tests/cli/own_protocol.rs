@@ -154,7 +154,7 @@ async fn sockets_and_lines_outlast_kills_and_a_rolling_restart_on_raft() {
 #[tokio::test]
 #[ignore = "needs redis-server"]
 async fn sockets_and_lines_outlast_kills_and_a_rolling_restart_on_redis() {
-    play(Some(&RedisServer::start(&[]))).await;
+    play(Some(&RedisServer::start(&["--appendonly", "yes"]))).await;
 }
 
 #[tokio::test]

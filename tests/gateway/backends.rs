@@ -40,7 +40,7 @@ macro_rules! on_every_backend {
                 use roomraft::redis::{RedisAdapter, RedisOptions};
 
                 let redis = test_support::redis::RedisServer::start(&[]);
-                let adapter = || Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])));
+                let adapter = || Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])).accept_no_aof(true));
                 super::$case([adapter(), adapter()]).await;
             }
         }

@@ -114,3 +114,32 @@ async fn authenticator_sees_large_and_non_ascii_cookies() {
     let response = exchange(&server, request.as_bytes()).await;
     assert!(response.contains(&cookies) && response.contains("www-authenticate"), "{response}");
 }
+
+#[tokio::test]
+async fn only_the_own_or_a_listed_page_sends_credentials() {
+    for (listed, page, is_trusted) in [
+        (None, "", true),
+        (None, "origin: https://X:8443\r\n", true),
+        (None, "origin: https://play.example\r\nx-forwarded-host: play.example\r\n", true),
+        (None, "origin: https://other.example\r\n", false),
+        (None, "origin: null\r\n", false),
+        (Some("https://other.example"), "origin: https://other.example\r\n", true),
+    ] {
+        let origins = listed.iter().map(|origin| origin.parse().expect("an origin")).collect();
+        let config = GatewayConfig { origins, ..GatewayConfig::default() };
+        let server =
+            run(builder(MemoryAdapter::default(), "cookies").gateway(config).authentication(EchoCookies)).await;
+        let request = format!("{UPGRADE}{KEY}sec-websocket-version: 13\r\n{page}cookie: session=ada\r\n\r\n");
+        let response = exchange(&server, request.as_bytes()).await;
+        assert!(response.contains("401") && response.contains("session=ada") == is_trusted, "{page}{response}");
+    }
+}
+
+#[tokio::test]
+async fn several_connection_lines_are_one_list() {
+    let server = run(builder(MemoryAdapter::default(), "lines").authentication(EchoCookies)).await;
+    let upgrade = UPGRADE.replace("connection:", "connection: keep-alive\r\nconnection:");
+    let request = format!("{upgrade}{KEY}sec-websocket-version: 13\r\ncookie: a handshake\r\n\r\n");
+    let response = exchange(&server, request.as_bytes()).await;
+    assert!(response.contains("a handshake"), "{response}");
+}

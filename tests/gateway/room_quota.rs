@@ -5,14 +5,14 @@ use roomraft::{
     adapter::MemoryAdapter,
     gateway::GatewayConfig,
     matchmaking::Queue,
-    room::{RelayRoom, RoomConfig},
+    room::{ManagerOptions, RelayRoom, RoomConfig},
     server::Server,
 };
 use serde_json::{Value, json};
 use test_support::wait::until;
 
 use super::{
-    cluster::{DUEL, FLEETING, RELAY, builder, built, relay},
+    cluster::{DUEL, FLEETING, RELAY, builder, built, relay, run},
     raw::{Raw, code},
 };
 
@@ -135,4 +135,38 @@ async fn forged_reservation_cannot_bypass_the_quota() {
         seated.push(response[0] == 1);
     }
     assert_eq!(seated, [true, true, false, false]);
+}
+
+/// Starts a server with the default limits, which has 100 places.
+async fn server_of_100() -> Server {
+    let config =
+        GatewayConfig { trusted_proxies: vec!["127.0.0.1".parse().expect("a range")], ..GatewayConfig::default() };
+    let options = ManagerOptions { capacity: 100, ..ManagerOptions::default() };
+    run(builder(MemoryAdapter::default(), "a").distributed(options).gateway(config)).await
+}
+
+/// Asks for `count` private rooms at once, and returns how many the address gets.
+async fn open_rooms(server: &Server, address: &str, count: usize) -> usize {
+    let joins = (0..count).map(|_| join(server, address, json!({ "roomType": RELAY, "private": true })));
+    join_all(joins).await.iter().filter(|(_, response)| response[0] == 1).count()
+}
+
+#[tokio::test]
+async fn lone_address_gets_all_places_but_one() {
+    let server = server_of_100().await;
+    assert_eq!(open_rooms(&server, SCHOOL, 110).await, 99);
+    let (_, refusal) = join(&server, SCHOOL, json!({ "roomType": RELAY, "private": true })).await;
+    assert!(refusal.to_string().contains("nearly full"), "{refusal}");
+    assert_eq!(open_rooms(&server, "192.0.2.2", 1).await, 1);
+}
+
+#[tokio::test]
+async fn last_tenth_of_the_places_is_for_addresses_with_few_rooms() {
+    let server = server_of_100().await;
+    assert_eq!(open_rooms(&server, "192.0.2.2", 1).await, 1);
+    assert_eq!(open_rooms(&server, SCHOOL, 100).await, 89);
+    assert_eq!(open_rooms(&server, "192.0.2.2", 2).await, 2);
+    for other in 10..18 {
+        assert_eq!(open_rooms(&server, &format!("192.0.2.{other}"), 1).await, 1);
+    }
 }

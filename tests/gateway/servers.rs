@@ -1,6 +1,11 @@
 //! `Server`: registration, connection hooks, broadcasts and shutdown.
 
-use roomraft::{adapter::MemoryAdapter, gateway::ConnectionInfo, room::ManagerOptions, server::ServerError};
+use roomraft::{
+    adapter::MemoryAdapter,
+    gateway::{ConnectionInfo, GatewayConfig},
+    room::ManagerOptions,
+    server::{Server, ServerError},
+};
 use serde_json::json;
 use test_support::{
     player::Player,
@@ -33,6 +38,15 @@ async fn public_address_can_differ_from_bind_address() {
     let servers = server.manager().servers().await.expect("a list");
     assert_eq!(servers.len(), 1);
     assert_eq!(servers[0].player_address(), "wss://play.example:443");
+}
+
+#[tokio::test]
+async fn gateway_config_sets_the_address_unless_it_has_the_default() {
+    let chosen = GatewayConfig { listen: test_support::ports::free_address(), ..GatewayConfig::default() };
+    let server = Server::builder().gateway(chosen.clone()).build().await.expect("a free port");
+    assert_eq!(server.address(), chosen.listen);
+    let builder = builder(MemoryAdapter::default(), "local").gateway(GatewayConfig::default());
+    assert!(builder.build().await.expect("a free port").address().ip().is_loopback());
 }
 
 #[tokio::test]

@@ -116,7 +116,7 @@ async fn single_room_never_expires_on_redis() {
     let redis = test_support::redis::RedisServer::start(&[]);
     let mut options = RedisOptions::new([redis.url()]);
     options.snapshots.ttl = Duration::from_millis(1);
-    let adapter = Arc::new(RedisAdapter::new(options));
+    let adapter = Arc::new(RedisAdapter::new(options).accept_no_aof(true));
     let server = start(adapter.clone(), &["hall"]).await;
     let _ada = visit(&server, json!({ "roomType": "hall" })).await.expect("a seat");
     let (_ben, ordinary) = Client::join(&address(&server), RELAY).await.expect("a seat");

@@ -167,7 +167,7 @@ async fn rooms_sleep_and_wake_on_a_sharded_redis_cluster() {
     let redis = test_support::redis::RedisCluster::start();
     let handles = |prefix: &str| {
         let options = || RedisOptions { prefix: prefix.to_owned(), shards: 4, ..RedisOptions::new(redis.urls()) };
-        [(); 2].map(|()| Arc::new(RedisAdapter::new(options())) as _)
+        [(); 2].map(|()| Arc::new(RedisAdapter::new(options()).accept_no_aof(true)) as _)
     };
     Box::pin(joins_messages_timers_and_requests_wake_a_room(handles("one:"))).await;
     Box::pin(nothing_is_lost_while_a_room_falls_asleep(handles("two:"))).await;

@@ -193,7 +193,7 @@ async fn message_or_join_during_the_removal_creates_the_room_again() {
 #[ignore = "needs redis-server"]
 async fn save_of_an_older_release_counts_as_use_on_redis() {
     let redis = test_support::redis::RedisServer::start(&[]);
-    let adapter = Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])));
+    let adapter = Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])).accept_no_aof(true));
     let manager = DistributedRoomManager::new(adapter, ManagerOptions::default());
     manager.define_named("club", Club::<false>::CONFIG, hosted::<Club<false>>).unwrap();
     manager.start().await.unwrap();

@@ -2,7 +2,7 @@
 
 use std::{fs, time::Duration};
 
-use roomraft::prelude::{Deserialize, Game, Room, SaveConfig, Serialize};
+use roomraft::prelude::{Deserialize, Game, RedisOptions, Room, SaveConfig, Serialize};
 use serde_json::Value;
 use test_support::{
     player::Player,
@@ -11,12 +11,12 @@ use test_support::{
 };
 
 use crate::{
-    handles::until_probed,
+    handles::{connected, until_probed},
     nodes::{nodes, started, until_logged, until_problem},
     proxies::Address,
 };
 
-const EVICT: [&str; 4] = ["config", "set", "maxmemory-policy", "volatile-lru"];
+const EVICT: [&str; 4] = ["config", "set", "maxmemory-policy", "allkeys-lru"];
 
 #[derive(Default, Serialize, Deserialize)]
 struct Sleeper {
@@ -58,7 +58,7 @@ async fn new_master_without_an_append_only_file_is_a_problem() {
     let old = RedisServer::start(&["--appendonly", "yes", "--repl-diskless-sync", "no"]);
     let new = RedisServer::start(&["--replicaof", "127.0.0.1", &old.port.to_string()]);
     let address = Address::of(old.port).await;
-    let cluster = with_sleeping_rooms(address.url(), &[]).await;
+    let cluster = with_sleeping_rooms(address.url(), &["--redis-accept-no-aof", "false"]).await;
     until_probed(&new).await;
     until_problem(cluster.any(), "unsafe_redis", Value::is_null).await;
 
@@ -96,7 +96,9 @@ async fn promoted_replica_of_a_cluster_that_evicts_is_a_problem() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
 async fn withdrawn_permissions_are_logged_and_clear_no_problem() {
-    let redis = RedisServer::start(&["--maxmemory-policy", "volatile-lru"]);
+    let redis = RedisServer::start(&[]);
+    connected(RedisOptions::new([redis.url()])).await;
+    redis.cli(&EVICT);
     let cluster = started(1, &[redis.url()], &[]).await;
     redis.cli(&["acl", "setuser", "default", "-unsubscribe", "-info"]);
     until_logged(cluster.any(), "may not run UNSUBSCRIBE").await;

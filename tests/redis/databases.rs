@@ -1,6 +1,9 @@
 //! Deployments in different databases of one Redis, whose channels ignore the database.
 
-use roomraft::{adapter::{DistributedAdapter, EventItem}, redis::RedisOptions};
+use roomraft::{
+    adapter::{DistributedAdapter, EventFilter, EventItem},
+    redis::RedisOptions,
+};
 use test_support::redis::RedisServer;
 
 use crate::{
@@ -30,12 +33,16 @@ async fn events_stay_in_their_database() {
     let redis = RedisServer::start(&[]);
     let in_database = |number| RedisOptions { urls: vec![format!("{}/{number}", redis.url())], ..options(&redis) };
     let (listener, colleague) = (connected(in_database("0")).await, connected(in_database("0")).await);
-    let mut events = subscribe(&listener).await;
+    let mut events = listener.subscribe(EventFilter::All, None).await.unwrap();
 
     // A script announces the server, and the adapter itself publishes the other event.
     let staging = Host::start("s1", in_database("1")).await;
     staging.adapter.publish(event(1)).await.unwrap();
     colleague.publish(event(2)).await.unwrap();
-    let first = receive(&mut events, |item| matches!(item, EventItem::Event(_))).await;
-    assert!(matches!(&first, EventItem::Event(first) if first.payload == event(2).payload), "{first:?}");
+    receive(&mut events, |item| {
+        let EventItem::Event(first) = item else { return false };
+        assert_eq!(first.payload, event(2).payload, "{first:?}");
+        true
+    })
+    .await;
 }

@@ -36,8 +36,10 @@ async fn room(adapter: &RedisAdapter, server: &ServerEpoch) -> RoomRegistration 
 async fn lock_is_kept_for_five_minutes_after_its_end() {
     let redis = RedisServer::start(&[]);
     let adapter = connected(RedisOptions::new([redis.url()])).await;
-    let minutes_kept =
-        || redis.cli(&["ttl", redis.cli(&["keys", "*lock:*"]).trim()]).trim().parse::<u64>().unwrap().div_ceil(60);
+    let minutes_kept = || {
+        let deadline_ms: u64 = redis.cli(&["zscore", "dist:{lock:trade}:expiries", "lock"]).trim().parse().unwrap();
+        (deadline_ms - Clock::system().wall_ms() + 30_000) / 60_000
+    };
     let token = adapter.acquire_lock("trade", Duration::from_hours(1)).await.unwrap().unwrap();
     assert_eq!(minutes_kept(), 65);
     assert!(adapter.release_lock("trade", token).await.unwrap());
@@ -106,4 +108,25 @@ async fn route_reads_few_records_among_1000_full_and_1000_open_rooms() {
     let RoutingResult::Redirect { server_address, room_id: Some(room_id) } = route else { panic!("{route:?}") };
     assert!(open.iter().any(|room| room.room_id == room_id && room.server_address == server_address));
     assert!(redis.statistic("cmdstat_hgetall") - before < 50.0);
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn day_without_a_server_ends_a_match_but_no_permanent_room() {
+    let (redis, clock) = (RedisServer::start(&[]), Clock::manual(1_000_000));
+    let adapter = connected(RedisOptions { clock: clock.clone(), ..RedisOptions::new([redis.url()]) }).await;
+    let manager = DistributedRoomManager::new(std::sync::Arc::new(adapter), ManagerOptions::default());
+    for (name, auto_dispose) in [("match", true), ("world", false)] {
+        manager.define(name, RoomConfig::new().auto_dispose(auto_dispose), RelayRoom::default).unwrap();
+    }
+    manager.start().await.unwrap();
+    let game = manager.create(&"match".parse().unwrap(), Value::Null).await.unwrap();
+    let world = manager.create(&"world".parse().unwrap(), Value::Null).await.unwrap();
+    manager.stop(true).await.unwrap();
+
+    for (hours, expected) in [(23, [true, true]), (2, [false, true])] {
+        clock.advance(Duration::from_hours(hours));
+        let has = async |id| manager.adapter().room(id, Consistency::Linearizable).await.unwrap().is_some();
+        assert_eq!([has(game.id()).await, has(world.id()).await], expected);
+    }
 }

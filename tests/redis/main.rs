@@ -7,6 +7,8 @@
 mod checks;
 mod cluster_changes;
 mod databases;
+mod eviction;
+mod first_start;
 mod founding;
 mod growth;
 mod handles;

@@ -58,7 +58,7 @@ impl RoomHooks for Stuck {
 }
 
 async fn manager(urls: Vec<String>) -> DistributedRoomManager {
-    let adapter = Arc::new(RedisAdapter::new(RedisOptions::new(urls)));
+    let adapter = Arc::new(RedisAdapter::new(RedisOptions::new(urls)).accept_no_aof(true));
     let manager = DistributedRoomManager::new(adapter, ManagerOptions::default());
     manager.define_named("guild", RoomConfig::new(), || Guild { starts: 1 }).unwrap();
     manager.start().await.expect("registered");
@@ -127,7 +127,7 @@ async fn unfinished_restore_is_not_stored_over_its_origin() {
     let first = manager(vec![redis.url()]).await;
     put_to_sleep(&first).await;
     first.stop(false).await.expect("stopped");
-    let adapter = Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])));
+    let adapter = Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])).accept_no_aof(true));
     let (manager, began) = (DistributedRoomManager::new(adapter, ManagerOptions::default()), Arc::new(Notify::new()));
     let announces = Arc::clone(&began);
     manager.define_named("guild", RoomConfig::new(), move || Stuck(Arc::clone(&announces))).unwrap();
@@ -226,18 +226,4 @@ async fn recovery_leaves_a_newer_owner_alone() {
     until_ended(&room).await;
     assert!(reports_loss(&manager).await);
     assert_eq!(redis.cli(&["hmget", &key("room"), "owner", "snap"]), "other\n0\n");
-}
-
-#[tokio::test]
-#[ignore = "needs redis-server"]
-async fn sleep_without_an_append_only_file_logs_a_warning() {
-    for (setting, warnings) in [("no", 1), ("yes", 0)] {
-        let redis = RedisServer::start(&["--appendonly", setting]);
-        let log = test_support::log::Captured::start();
-        let manager = manager(vec![redis.url()]).await;
-        put_to_sleep(&manager).await;
-        until_probed(&redis).await;
-        assert_eq!(log.lines("without an append-only file"), warnings);
-        manager.stop(false).await.expect("stopped");
-    }
 }

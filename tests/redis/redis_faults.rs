@@ -227,15 +227,6 @@ async fn rooms_survive_redis_pause_longer_than_lease() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn node_warns_if_redis_has_an_eviction_policy() {
-    let redis = RedisServer::start(&["--maxmemory-policy", "volatile-lru"]);
-    let cluster = started(1, &[redis.url()], &TIMES).await;
-    let log = cluster.nodes[0].log();
-    assert!(log.contains("volatile-lru") && log.contains("noeviction"), "{log}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server"]
 async fn full_redis_rejects_joins_until_memory_is_free() {
     let redis = RedisServer::start(&[]);
     let cluster = started(3, &[redis.url()], &TIMES).await;

@@ -103,6 +103,22 @@ fn parked_room_expires_when_its_snapshot_ttl_ends() {
 }
 
 #[test]
+fn parked_room_outlasts_the_day_that_older_servers_gave_to_all() {
+    const DAY_MS: u64 = 86_400_000;
+    for (ttl_ms, is_kept) in [(DAY_MS, true), (DAY_MS + 1, false)] {
+        let mut world = World::default();
+        let server = world.server("a", 10);
+        let room = world.room(&server);
+        let bytes = bytes::Bytes::from_static(b"state");
+        world.apply(Operation::SaveSnapshot { room: room.room_epoch(), version: 1, bytes, ttl_ms });
+        let update = RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() };
+        world.apply(Operation::UpdateRoom { room: room.room_epoch(), update });
+        world.wait(2 * DAY_MS);
+        assert_eq!(world.registry.room(&room.room_id).is_some(), is_kept);
+    }
+}
+
+#[test]
 fn seats_wait_for_their_room_and_then_get_their_grace() {
     let mut world = World::default();
     let server = world.server("a", 10);

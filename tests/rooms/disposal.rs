@@ -55,6 +55,18 @@ async fn empty_room_survives_without_auto_dispose() {
 }
 
 #[tokio::test]
+async fn abrupt_stop_keeps_only_a_room_without_auto_dispose() {
+    for auto_dispose in [true, false] {
+        let backend = backend();
+        let manager = serving(&backend, "s1", RoomConfig::new().auto_dispose(auto_dispose), &Script::saving()).await;
+        let ann = Guest::new("ann");
+        let room = ann.enter(&manager).await.room_id;
+        manager.stop(false).await.expect("connected");
+        assert_eq!(record(&backend, &room).await.is_none(), auto_dispose);
+    }
+}
+
+#[tokio::test]
 async fn held_seat_prevents_disposal() {
     let backend = backend();
     let script = Script::default();

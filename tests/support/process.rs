@@ -224,6 +224,11 @@ impl Node {
         if self.flag("--redis-url").is_some() {
             command.env("ROOMRAFT_SECRET", SECRET);
         }
+        let mut settings = self.arguments.iter().chain(self.variables.iter().map(|(name, _)| name));
+        if settings.any(|setting| setting == "--redis-url" || setting == "ROOMRAFT_REDIS_URL") {
+            // A `RedisServer` has no append-only file, so that a restart empties it.
+            command.env("ROOMRAFT_REDIS_ACCEPT_NO_AOF", "true");
+        }
         let child = command
             .env("FAILPOINTS", &self.failpoints)
             .envs(self.variables.iter().map(|(name, value)| (name, value)))

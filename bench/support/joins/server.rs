@@ -100,7 +100,7 @@ pub fn backend(role: &Value) -> (Arc<dyn DistributedAdapter>, Option<Arc<RaftAda
         return (Arc::new(MemoryAdapter::default()), None);
     }
     if let Some(url) = role["redis"].as_str() {
-        return (Arc::new(RedisAdapter::new(RedisOptions::new([url]))), None);
+        return (Arc::new(RedisAdapter::new(RedisOptions::new([url])).accept_no_aof(true)), None);
     }
     let adapter = raft_node::adapter(role);
     (Arc::clone(&adapter) as _, Some(adapter))

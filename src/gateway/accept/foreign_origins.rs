@@ -25,11 +25,22 @@ pub(super) fn screen(headers: &mut HeaderMap, listed: &[WebOrigin], is_dev: bool
             let address = page.trim_matches(['[', ']']).parse::<IpAddr>();
             page.rsplit('.').next() == Some("localhost") || address.is_ok_and(|address| address.is_loopback() || is_own)
         };
-        return page.is_some_and(is_trusted);
+        let may_connect = page.is_some_and(is_trusted);
+        if !may_connect {
+            // A browser does not show why a handshake was refused.
+            log_limited!(
+                warn,
+                ?origin,
+                "dev has refused a page that this machine does not serve: if it is yours, serve its folder with --serve, \
+                 or list it in --origins"
+            );
+        }
+        return may_connect;
     }
     if !is_own && [header::COOKIE, header::AUTHORIZATION].map(|name| headers.remove(name).is_some()).contains(&true) {
         log_limited!(
-            info, ?origin,
+            info,
+            ?origin,
             "the cookies and credentials of another host's page are ignored: if it is yours, list it in --origins \
              (embedded: `GatewayConfig::origins`)"
         );

@@ -14,7 +14,10 @@ impl Places {
         let sum = |count: fn(&ServerRegistration) -> u32| {
             servers.iter().fold(0, |sum: usize, server| sum.saturating_add(count(server) as usize))
         };
-        Self { all: sum(|server| server.capacity), free: sum(|server| server.capacity.saturating_sub(server.room_count)) }
+        Self {
+            all: sum(|server| server.capacity),
+            free: sum(|server| server.capacity.saturating_sub(server.room_count)),
+        }
     }
 
     /// Whether an address with so many rooms stays clear of the limit even if these counts are somewhat old.

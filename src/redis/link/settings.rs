@@ -35,7 +35,10 @@ impl Setting {
         let Self { section, field, risky, problem } = self;
         let unknown = || format!("Redis does not answer INFO, so {} is not checked", field.trim_end_matches(':'));
         let values = info(link, section, field).await.ok_or_else(unknown)?;
-        Ok(values.iter().find(|value| value.starts_with(risky)).map(|found| format!("{problem} (found {field}{found})")))
+        Ok(values
+            .iter()
+            .find(|value| value.starts_with(risky))
+            .map(|found| format!("{problem} (found {field}{found})")))
     }
 }
 

@@ -24,7 +24,8 @@ const REPEAT: Duration = Duration::from_mins(1);
 pub(super) async fn refuse_unsafe_sleep(local: &LocalServer) -> AdapterResult<()> {
     let Some(registry) = local.adapter.internal() else { return Ok(()) };
     let Some(objection) = registry.objection_to_sleep().await? else { return Ok(()) };
-    let sleeps = |name: &RoomType| local.types.definition(name).is_some_and(|of| of.sleep_rule() != SleepRule::StayAwake);
+    let sleeps =
+        |name: &RoomType| local.types.definition(name).is_some_and(|of| of.sleep_rule() != SleepRule::StayAwake);
     let sleeping = local.types.specs().into_keys().find(sleeps);
     sleeping.map_or(Ok(()), |name| Err(AdapterError::Startup(format!("room type {}: {objection}", name.defined()))))
 }

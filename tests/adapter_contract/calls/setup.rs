@@ -49,11 +49,10 @@ impl Store {
         let lease = DEADLINE * 4;
         match self {
             Self::Memory(memory) => Arc::new(memory.sibling()),
-            Self::Redis(redis) => Arc::new(RedisAdapter::new(RedisOptions {
-                server_ttl: lease,
-                shards: 2,
-                ..RedisOptions::new([redis.url()])
-            })),
+            Self::Redis(redis) => Arc::new(
+                RedisAdapter::new(RedisOptions { server_ttl: lease, shards: 2, ..RedisOptions::new([redis.url()]) })
+                    .accept_no_aof(true),
+            ),
             Self::Raft { folder, listening, proxies, .. } => {
                 let name = format!("n{place}");
                 let security = ClusterSecurity::Secret(crate::raft::SECRET.clone());

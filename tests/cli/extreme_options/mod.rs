@@ -176,7 +176,8 @@ async fn extreme_options_on_redis_work_or_are_refused() {
     let large = cases::of_any_backend(&base).into_iter().filter(|case| case.is_large);
     assert_all(large.chain(cases::of_redis(&base)).collect(), 8, async |case| {
         let options = RedisOptions { urls: vec![redis.url()], prefix: case.name.clone(), ..case.setup.redis.clone() };
-        let adapter = |id| RedisAdapter::new(RedisOptions { node_id: NodeId(id), ..options.clone() });
+        let adapter =
+            |id| RedisAdapter::new(RedisOptions { node_id: NodeId(id), ..options.clone() }).accept_no_aof(true);
         run(case, vec![Arc::new(adapter(1)), Arc::new(adapter(2))]).await
     })
     .await;

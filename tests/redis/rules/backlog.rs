@@ -150,5 +150,6 @@ async fn idempotency_keys_on_redis_follow_the_registry() {
         let expected = internal_registry(&memory).unwrap().store_key(&key, entry.clone()).await.unwrap();
         assert_eq!(internal_registry(&redis).unwrap().store_key(&key, entry).await.unwrap(), expected);
     }
-    assert!(server.cli(&["ttl", "dist:{idempotency:0}:entry"]).trim().parse::<i64>().unwrap() > 3_000);
+    let deadline_ms: u64 = server.cli(&["zscore", "dist:{idempotency:0}:expiries", "entry"]).trim().parse().unwrap();
+    assert!(deadline_ms > Clock::system().wall_ms() + 3_000_000);
 }

@@ -6,7 +6,7 @@ use roomraft::{
     adapter::{Consistency, DistributedAdapter},
     clock::Clock,
     internals::{Sleep, SleepRule, internal_registry},
-    model::{NewRoom, NewServer, OrphanClaim, RoomClaim, RoomEpoch, RoomState, RoomTypeSpec, ServerEpoch},
+    model::{NewRoom, NewServer, OrphanClaim, RoomClaim, RoomEpoch, RoomState, RoomTypeSpec, RoomUpdate, ServerEpoch},
     redis::{RedisAdapter, RedisOptions},
 };
 use test_support::{redis::RedisServer, wait::until};
@@ -137,4 +137,19 @@ async fn unused_room_that_an_older_release_put_to_sleep_is_used_after_its_wake()
     adapter.put_to_sleep(&room, 1, Sleep::new(None, None)).await.unwrap();
     let woken = adapter.claim_room(RoomClaim { claimant: server, room }).await.unwrap();
     assert!(!registry.room_details(&woken.room_id, Consistency::Local).await.unwrap().unwrap().is_unused);
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn parked_room_outlasts_the_day_that_an_older_release_gave_it() {
+    let (redis, clock) = (RedisServer::start(&[]), Clock::manual(START_MS));
+    let host = Host::start(&redis, &clock, 0).await;
+    let (old, new) = (host.saved_room().await, host.saved_room().await);
+    redis.cli(&["hset", &format!("dist:{{x#0}}:room:{}", old.room_id), "snap_by", "a call of 0.1.11"]);
+    for room in [&old, &new] {
+        let parked = RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() };
+        host.adapter.update_room(room, parked).await.unwrap();
+    }
+    clock.advance(Duration::from_hours(25));
+    assert_eq!((host.has(&old).await, host.has(&new).await), (true, false));
 }

@@ -7,13 +7,16 @@ use crate::{process::Node, redis::RedisServer};
 
 const MB: u64 = 1_000_000;
 
-/// Lua script that counts Redis keys and collection members. Ignores keys that expire within two minutes, and the
-/// end marks, whose fixed number is more than a run fills.
+/// Lua script that counts Redis keys and collection members. Ignores keys that expire within two minutes, the lists of
+/// such deadlines, and the end marks, whose fixed number is more than a run fills.
 const COUNT_KEYS: &str = "
     local sizes, keys, members = { hash = 'HLEN', set = 'SCARD', zset = 'ZCARD', list = 'LLEN' }, 0, 0
+    local now = redis.call('TIME')[1] * 1000
     for _, key in ipairs(redis.call('KEYS', '*')) do
-        local left, size = redis.call('TTL', key), sizes[redis.call('TYPE', key).ok]
-        if (left == -1 or left > 120) and not key:find('}:ended$') then
+        local base, name = key:match('^(.-}:)(.*)$')
+        local deadline, size = redis.call('ZSCORE', base .. 'expiries', name), sizes[redis.call('TYPE', key).ok]
+        local is_brief = deadline and math.abs(deadline - now) <= 120000
+        if not is_brief and name ~= 'expiries' and name ~= 'ended' and not base:find('{sweeps}') then
             keys, members = keys + 1, members + (size and redis.call(size, key) or 0)
         end
     end

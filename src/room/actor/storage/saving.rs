@@ -355,7 +355,14 @@ fn snapshot(core: &RoomCore, state: Option<String>) -> Result<RawSnapshot, RoomE
 fn snapshot_with(core: &RoomCore, content: SnapshotContent, version: u64) -> RawSnapshot {
     let room_id = core.room_id.clone();
     let room_type = core.saved_type.clone();
-    RawSnapshot { room_id, room_type, content, version, timestamp: core.clock.wall_ms(), stays: !core.config.auto_dispose }
+    RawSnapshot {
+        room_id,
+        room_type,
+        content,
+        version,
+        timestamp: core.clock.wall_ms(),
+        stays: !core.config.auto_dispose,
+    }
 }
 
 /// Writes a new state, and records the outcome for operators.
