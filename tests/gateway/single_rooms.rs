@@ -131,13 +131,19 @@ async fn single_room_never_expires_on_redis() {
 async fn single_room_never_expires_in_memory() {
     use std::time::Duration;
 
-    use roomraft::{adapter::MemoryOptions, clock::Clock, game::hosted, room::DistributedRoomManager};
+    use roomraft::{
+        adapter::{MemoryOptions, SnapshotTerms},
+        clock::Clock,
+        game::hosted,
+        room::DistributedRoomManager,
+    };
 
     let (clock, minute) = (Clock::runtime(), Duration::from_mins(1));
     let options = MemoryOptions {
         clock: clock.clone(),
         ttl_check_interval: 60 * minute,
         server_ttl: minute,
+        snapshots: SnapshotTerms { ttl: Duration::from_hours(24), ..SnapshotTerms::default() },
         ..MemoryOptions::default()
     };
     let memory = Arc::new(MemoryAdapter::new(options));

@@ -32,7 +32,7 @@ pub(super) fn screen(headers: &mut HeaderMap, listed: &[WebOrigin], is_dev: bool
                 warn,
                 ?origin,
                 "dev has refused a page that this machine does not serve: if it is yours, serve its folder with --serve, \
-                 or list it in --origins"
+                 or list it in --origins (`GatewayConfig::origins`)"
             );
         }
         return may_connect;

@@ -156,6 +156,8 @@ impl RoomQuota {
         let mut next_refresh = account.next_refresh.lock().await;
         let mut may_refresh = next_refresh.is_none_or(|due| due <= Instant::now());
         loop {
+            // A join that ends while the share is read makes that too small.
+            let is_exact = account.usage.lock().joins == 0;
             let share = self.share(&account).await;
             let limit = self.limit.saturating_mul(ROOM).min(share);
             let Err(joins) = account.begin(claim, limit) else {
@@ -167,7 +169,7 @@ impl RoomQuota {
                 *next_refresh = Some(Instant::now() + PAUSE_PER_ROOM * rooms);
             } else if joins > 0 {
                 account.join_finished.notified().await;
-            } else {
+            } else if is_exact {
                 return Err(self.refusal(address, limit == share));
             }
         }
@@ -256,7 +258,7 @@ impl Account {
     fn begin(&self, claim: Claim, limit: usize) -> Result<(), usize> {
         let mut usage = self.usage.lock();
         if usage.total() + claim.parts() > limit {
-            return Err(if usage.lasting() + claim.parts() > limit { 0 } else { usage.joins });
+            return Err(usage.joins);
         }
         match claim {
             Claim::Join => usage.joins += 1,

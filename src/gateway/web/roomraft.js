@@ -7,41 +7,40 @@ return`${e}://${t}${i}${(r+a).replace(/[^!-~]+/g,encodeURI)}`}function joinUrl(e
 path:r,query:""})+e}function withoutDots(e){let t=[];for(let i of e.replace(/\/\.\.?$/,"$&/").split("/").slice(1))i===".."?t.pop():i!=="."&&t.push(i);return`/${t.join("/")}`}var HAS_SCHEME=/^[a-z][a-z\d+.-]*:\/\//i,
 IS_RELATIVE=/^(\/(?!\/)|\.\.?(\/|$)|\?)/;function resolveAddress(e){let t=[globalThis.location?.href?.replace(/^blob:/,""),globalThis.document?.baseURI],[i,r]=t.filter(s=>/^https?:/.test(s)),a=e.trim();
 try{let s=IS_RELATIVE.test(a)?joinUrl(a,r??i):a;return formatUrl(socketUrl(s,i?.startsWith("https:")?"wss":"ws"))}catch{throw new TypeError(`invalid address "${withoutQuery(a)}": use a URL, host:port,\
- or a path on an http(s) page`)}}function resolveRedirect(e,t){let{scheme:i,query:r}=parseUrl(t),a=socketUrl(e.trim(),i);return formatUrl({...a,query:a.query||r})}function withoutQuery(e){return e.split(
-"?")[0]}function shuffled(e){return e.map(t=>({url:t,rank:Math.random()})).sort((t,i)=>t.rank-i.rank).map(({url:t})=>t)}function socketUrl(e,t){return parseUrl(HAS_SCHEME.test(e)?e.replace(/^http/i,"w\
-s"):`${t}://${e.replace(/^\/+/,"")}`)}var links=new Set,untilShown,endWait=()=>{};function watchPageCache(){globalThis.addEventListener?.("pagehide",onHide),globalThis.addEventListener?.("freeze",closeLinks,
-!0),globalThis.addEventListener?.("pageshow",onShow)}function onHide({persisted:e}){e&&(untilShown??=new Promise(t=>endWait=t),setTimeout(closeLinks))}function closeLinks(){if(untilShown)for(let e of Array.
-from(links))e.close("the connection was closed while another page was open")}function onShow(){untilShown=void 0,endWait()}function defer(e){globalThis.queueMicrotask?globalThis.queueMicrotask(e):Promise.
-resolve().then(e)}function preciseNow(){return globalThis.performance?.now?.()??Date.now()}function warn(e){globalThis.console?.warn(`roomraft: ${e}`)}var LEARNED_MAX=5,FAILURE_KEPT_MS=6e4,AddressBook=class{#given;#learned=[];#failedAt=new Map;#hasWarned=!1;constructor(e){
-this.#given=e}ordered(){let e=shuffled(this.#given).concat(this.#learned),t=Array.from(this.#failedAt.keys()).filter(i=>this.hasFailed(i)&&e.includes(i));return e.filter(
-i=>!t.includes(i)).concat(t)}learn(e,t){let i=e.flatMap(r=>this.#usable(r,t));this.#learned=Array.from(new Set(i.concat(this.#learned))).slice(0,LEARNED_MAX)}redirectTarget(e,t){
-let i=resolveRedirect(e,t);return isDowngrade(t,i)&&!this.#hasWarned&&(this.#hasWarned=!0,warn(`a redirect leads from wss: to ${withoutQuery(i)}, where the login is not encrypted: corr\
-ect that server's --public-address`)),i}remember(e){return[e].concat(this.#learned).filter(Boolean).map(withoutQuery)}recall(e){this.learn(e,this.#given[0]);let t=i=>withoutQuery(i)===
-e[0]?0:1;return this.ordered().sort((i,r)=>t(i)-t(r))}isLearned(e){return this.#learned.includes(e)}hasFailed(e){return Date.now()-(this.#failedAt.get(e)??-1/0)<FAILURE_KEPT_MS}onFailed(e){
-if(!untilShown){for(let t of this.#failedAt.keys())(t===e||!this.hasFailed(t))&&this.#failedAt.delete(t);this.#failedAt.set(e,Date.now())}}onConnected(e){this.#failedAt.
-delete(e)}#usable(e,t){try{let i=resolveRedirect(e,t);return isDowngrade(t,i)||this.#given.some(r=>parseUrl(r).host===parseUrl(i).host)?[]:[i]}catch{return[]}}};function isDowngrade(e,t){
-return e.startsWith("wss:")&&!t.startsWith("wss:")}function toJson(e){return JSON.stringify(e,shown)}function typeName(e){if(typeof e!="string"&&typeof e!="number")throw new TypeError("the type of a m\
-essage must be a string or a number");return String(e)}function shown(e,t){if(typeof t!="object"||!t||Array.isArray(t))return t;let i=Object.prototype.toString.call(t).slice(8,-1);if(i==="Object")return t;
-if(i==="Set"||i.endsWith("Array"))return Array.from(t);if(i==="Map"&&Array.from(t.keys()).every(r=>Object(r)!==r))return Object.fromEntries(t);if(Object.keys(t).length)return t;throw new TypeError(`"${e}\
-" cannot be sent: JSON has no form for this ${i}`)}var RoomraftError=class extends Error{name="RoomraftError";constructor(e,t,i){super(t),this.code=e,this.reason=i}},BlockedAddressError=class extends RoomraftError{};
-function throwIfAborted(e){if(!e?.aborted)return;let{reason:t=Object.assign(new Error("the call was aborted"),{name:"AbortError"})}=e;throw t}function isTemporary(e){let t=["UNAVAILABLE","RATE_LIMITED",
-"TIMEOUT","CONNECTION_CLOSED"];return e instanceof RoomraftError&&t.includes(e.code)}var CLOCK_PING=Symbol.for("roomraft.clockPing"),STEP_MS=1e3,THROTTLED_MS_MAX=12e4;function countdown(e,t,i){let r=()=>setTimeout(
-s,Math.min(e,STEP_MS)),a=stopwatch(),s=()=>{let n=a();!untilShown&&!i?.()&&(e-=n),e>0?$=r():t()},$=r();return()=>clearTimeout($)}function stopwatch(){let e=Date.now();return()=>{let t=Date.now()-e;return e+=
-t,globalThis.document?.hidden&&t<=THROTTLED_MS_MAX?Math.max(t,STEP_MS):STEP_MS}}function subscribe(e,t){return e.add(t),()=>{e.delete(t)}}function notify(e=[],...t){for(let i of Array.from(e))try{i(...t)}catch(r){
-defer(()=>{throw r})}}var MISSED="$missed",SeenMessages=class{#highest;#binary;#plain;#hasCaughtUp=!1;constructor({highest:e,binary:t=0,plain:i=0}={}){this.#highest=
-new Map(e),this.#binary=t,this.#plain=i}get stored(){return{highest:Array.from(this.#highest),binary:this.#binary,plain:this.#plain}}add({type:e,run:t,n:i=0}){return t===
-void 0?(e?.[0]!=="$"&&this.#plain++,!0):i<=(this.#highest.get(t)??0)?!1:(this.#highest.set(t,i),!0)}addBinary(){this.#binary++}catchUp({dropped:e,binary:t=this.#binary,
-plain:i=this.#plain},r){let a=e&&this.add(e)||t!==this.#binary||i!==this.#plain,s=r&&!this.#hasCaughtUp;return this.#binary=t,this.#plain=i,this.#hasCaughtUp=
-!0,a&&!s}},EARLY_MAX=1e3,ANY_TYPE="*",OWN="$own",ERROR="$error",Inbox=class{#handlers=new Map;#early=[];#droppedCount=0;#hasMissed=!1;#keepsMessages;constructor(e){
-this.#keepsMessages=e}get hasUndelivered(){return this.#hasMissed||!!this.#early?.some(([,,e])=>e)}on(e,t){let i=typeof e=="number"?String(e):e,r=this.#handlers.get(i);
-r||this.#handlers.set(i,r=new Set),this.#early&&defer(()=>this.#flush());let a=subscribe(r,t);return()=>{a(),this.#awaitsHandler&&(this.#early??=[])}}deliver(e,t,i){
-e===ERROR&&!this.#handlers.get(e)?.size&&warn(t?.message),this.#pass(e,t,i)}reportLimit(e){setTimeout(()=>this.deliver(ERROR,{message:e}))}get #awaitsHandler(){return this.#keepsMessages&&
-Array.from(this.#handlers).every(([e,t])=>e===ERROR||!t.size)}#pass(e,t,i){let r=e===ERROR&&this.#handlers.get(e)?.size&&this.#awaitsHandler;if(!this.#early||r)
-return this.#notify(e,t);if(e===OWN&&(this.#early=this.#early.filter(isMessage)),this.#early.push([e,t,i])<=EARLY_MAX||this.#early.filter(isMessage).length<=EARLY_MAX)
-return;let[[,,a]]=this.#early.splice(this.#early.findIndex(isMessage),1);a&&(this.#hasMissed=!0),this.#droppedCount++}#notify(e,t){e!==ANY_TYPE&&notify(this.#handlers.
-get(e),t),typeof e=="string"&&notify(this.#handlers.get(ANY_TYPE),t,e)}#flush(){let e=this.#early;if(!e)return;let t=this.#awaitsHandler;this.#early=t?[]:void 0,
-this.#hasMissed&&!t&&(this.#hasMissed=!1,e.unshift([MISSED,{},!0]));for(let i of e)this.#pass(...i);this.#early||!this.#droppedCount||(this.reportLimit(`dropped\
- the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`),this.#droppedCount=0)}};function isMessage([e]){return e!==OWN}var Heartbeat=class{tolerance=1;ping;clockPing;age=0;#pending=[];#unanswered=[];#lastNumber=0;#secondsSinceSent=0;#checkedCount=0;#echoesNumbers=!1;#hasReceived=!0;#downloadSeconds=0;get isTransferring(){
+ or a path on an http(s) page`)}}function resolveRedirect(e,t){let{scheme:i,query:r}=parseUrl(t);try{let a=socketUrl(e.trim(),i);return i==="wss"&&a.scheme!=="wss"?void 0:formatUrl({...a,query:a.query||
+r})}catch{return}}function withoutQuery(e){return e.split("?")[0]}function shuffled(e){return e.map(t=>({url:t,rank:Math.random()})).sort((t,i)=>t.rank-i.rank).map(({url:t})=>t)}function socketUrl(e,t){
+return parseUrl(HAS_SCHEME.test(e)?e.replace(/^http/i,"ws"):`${t}://${e.replace(/^\/+/,"")}`)}var links=new Set,untilShown,endWait=()=>{};function watchPageCache(){globalThis.addEventListener?.("pageh\
+ide",onHide),globalThis.addEventListener?.("freeze",closeLinks,!0),globalThis.addEventListener?.("pageshow",onShow)}function onHide({persisted:e}){e&&(untilShown??=new Promise(t=>endWait=t),setTimeout(
+closeLinks))}function closeLinks(){if(untilShown)for(let e of Array.from(links))e.close("the connection was closed while another page was open")}function onShow(){untilShown=void 0,endWait()}var LEARNED_MAX=5,
+FAILURE_KEPT_MS=6e4,AddressBook=class{#given;#learned=[];#failedAt=new Map;constructor(e){this.#given=e}ordered(){let e=shuffled(this.#given).concat(this.#learned),
+t=Array.from(this.#failedAt.keys()).filter(i=>this.hasFailed(i)&&e.includes(i));return e.filter(i=>!t.includes(i)).concat(t)}learn(e,t){let i=e.flatMap(r=>this.#usable(r,t));this.#learned=
+Array.from(new Set(i.concat(this.#learned))).slice(0,LEARNED_MAX)}remember(e){return[e].concat(this.#learned).filter(Boolean).map(withoutQuery)}recall(e){this.learn(e,this.#given[0]);
+let t=i=>withoutQuery(i)===e[0]?0:1;return this.ordered().sort((i,r)=>t(i)-t(r))}isLearned(e){return this.#learned.includes(e)}hasFailed(e){return Date.now()-(this.#failedAt.get(e)??-1/0)<
+FAILURE_KEPT_MS}onFailed(e){if(!untilShown){for(let t of this.#failedAt.keys())(t===e||!this.hasFailed(t))&&this.#failedAt.delete(t);this.#failedAt.set(e,Date.now())}}onConnected(e){
+this.#failedAt.delete(e)}#usable(e,t){let i=resolveRedirect(e,t);return i&&!this.#given.some(r=>parseUrl(r).host===parseUrl(i).host)?[i]:[]}};function toJson(e){return JSON.stringify(
+e,shown)}function typeName(e){if(typeof e!="string"&&typeof e!="number")throw new TypeError("the type of a message must be a string or a number");return String(e)}function shown(e,t){if(typeof t!="obj\
+ect"||!t||Array.isArray(t))return t;let i=Object.prototype.toString.call(t).slice(8,-1);if(i==="Object")return t;if(i==="Set"||i.endsWith("Array"))return Array.from(t);if(i==="Map"&&Array.from(t.keys()).
+every(r=>Object(r)!==r))return Object.fromEntries(t);if(Object.keys(t).length)return t;throw new TypeError(`"${e}" cannot be sent: JSON has no form for this ${i}`)}var RoomraftError=class extends Error{name="\
+RoomraftError";constructor(e,t,i){super(t),this.code=e,this.reason=i}},BlockedAddressError=class extends RoomraftError{};function throwIfAborted(e){if(!e?.aborted)return;let{reason:t=Object.assign(new Error(
+"the call was aborted"),{name:"AbortError"})}=e;throw t}function isTemporary(e){let t=["UNAVAILABLE","RATE_LIMITED","TIMEOUT","CONNECTION_CLOSED"];return e instanceof RoomraftError&&t.includes(e.code)}
+var CLOCK_PING=Symbol.for("roomraft.clockPing"),STEP_MS=1e3,THROTTLED_MS_MAX=12e4;function countdown(e,t,i){let r=()=>setTimeout(s,Math.min(e,STEP_MS)),a=stopwatch(),s=()=>{let n=a();!untilShown&&!i?.()&&
+(e-=n),e>0?$=r():t()},$=r();return()=>clearTimeout($)}function stopwatch(){let e=Date.now();return()=>{let t=Date.now()-e;return e+=t,globalThis.document?.hidden&&t<=THROTTLED_MS_MAX?Math.max(t,STEP_MS):
+STEP_MS}}function defer(e){globalThis.queueMicrotask?globalThis.queueMicrotask(e):Promise.resolve().then(e)}function preciseNow(){return globalThis.performance?.now?.()??Date.now()}function warn(e){globalThis.
+console?.warn(`roomraft: ${e}`)}function subscribe(e,t){return e.add(t),()=>{e.delete(t)}}function notify(e=[],...t){for(let i of Array.from(e))try{i(...t)}catch(r){defer(()=>{throw r})}}var MISSED="$\
+missed",SeenMessages=class{#highest;#binary;#plain;#hasCaughtUp=!1;constructor({highest:e,binary:t=0,plain:i=0}={}){this.#highest=new Map(e),this.#binary=
+t,this.#plain=i}get stored(){return{highest:Array.from(this.#highest),binary:this.#binary,plain:this.#plain}}add({type:e,run:t,n:i=0}){return t===void 0?(e?.[0]!=="$"&&
+this.#plain++,!0):i<=(this.#highest.get(t)??0)?!1:(this.#highest.set(t,i),!0)}addBinary(){this.#binary++}catchUp({dropped:e,binary:t=this.#binary,plain:i=this.#plain},r){
+let a=e&&this.add(e)||t!==this.#binary||i!==this.#plain,s=r&&!this.#hasCaughtUp;return this.#binary=t,this.#plain=i,this.#hasCaughtUp=!0,a&&!s}},EARLY_MAX=1e3,
+ANY_TYPE="*",OWN="$own",ERROR="$error",Inbox=class{#handlers=new Map;#early=[];#droppedCount=0;#hasMissed=!1;#keepsMessages;constructor(e){this.#keepsMessages=
+e}get hasUndelivered(){return this.#hasMissed||!!this.#early?.some(([,,e])=>e)}on(e,t){let i=typeof e=="number"?String(e):e,r=this.#handlers.get(i);r||this.#handlers.set(
+i,r=new Set),this.#early&&defer(()=>this.#flush());let a=subscribe(r,t);return()=>{a(),this.#awaitsHandler&&(this.#early??=[])}}deliver(e,t,i){e===ERROR&&!this.#handlers.
+get(e)?.size&&warn(t?.message),this.#pass(e,t,i)}reportLimit(e){setTimeout(()=>this.deliver(ERROR,{message:e}))}get #awaitsHandler(){return this.#keepsMessages&&Array.from(this.
+#handlers).every(([e,t])=>e===ERROR||!t.size)}#pass(e,t,i){let r=e===ERROR&&this.#handlers.get(e)?.size&&this.#awaitsHandler;if(!this.#early||r)return this.#notify(
+e,t);if(e===OWN&&(this.#early=this.#early.filter(isMessage)),this.#early.push([e,t,i])<=EARLY_MAX||this.#early.filter(isMessage).length<=EARLY_MAX)return;let[[,,a]]=this.
+#early.splice(this.#early.findIndex(isMessage),1);a&&(this.#hasMissed=!0),this.#droppedCount++}#notify(e,t){e!==ANY_TYPE&&notify(this.#handlers.get(e),t),
+typeof e=="string"&&notify(this.#handlers.get(ANY_TYPE),t,e)}#flush(){let e=this.#early;if(!e)return;let t=this.#awaitsHandler;this.#early=t?[]:void 0,this.#hasMissed&&
+!t&&(this.#hasMissed=!1,e.unshift([MISSED,{},!0]));for(let i of e)this.#pass(...i);this.#early||!this.#droppedCount||(this.reportLimit(`dropped the oldest ${this.#droppedCount}\
+ messages: only ${EARLY_MAX} are kept until a handler is added`),this.#droppedCount=0)}};function isMessage([e]){return e!==OWN}var Heartbeat=class{tolerance=1;ping;clockPing;age=0;#pending=[];#unanswered=[];#lastNumber=0;#secondsSinceSent=0;#checkedCount=0;#echoesNumbers=!1;#hasReceived=!0;#downloadSeconds=0;get isTransferring(){
 return this.#downloadSeconds>0||this.#pending[0]?.uploadSeconds>this.age}tick(e,t){if(this.#downloadSeconds>0)return this.#downloadSeconds-=t,"check";this.age+=t,this.#secondsSinceSent+=
 t;let i=this.#echoesNumbers&&this.#secondsSinceSent>=4?"periodic":void 0;if(this.#pending.length){if(this.age<3*this.tolerance+this.#pending[0].uploadSeconds)return i;if(!this.
 #hasReceived)return"silent";this.#pending=[]}return!this.#hasReceived||e>this.#checkedCount||this.ping===void 0?"check":(this.#hasReceived=!1,i)}onSent(e,t,i,r){
@@ -129,19 +128,20 @@ IMITED";(t(e.code)||!t(this.#failure?.code))&&(this.#failure=e)}async #attempt(e
 REDIRECTS_MAX;$++){let n;try{if(n=await this.#request(r,a),!n.redirect)return{link:r,response:n,relayedPast:this.#hasAccepted?this.#offered:void 0};n.relay&&n.relay!==a.input.relay&&
 (s={url:s?.url??r.url,call:relayed(i,n)});let o=await this.#follow(r,a,n.redirect,s);o?[r,a]=[o,redirected(a.input.relay?i:a,n)]:[a,s]=[avoiding(a,n.redirect),void 0]}catch(o){let p=n?!r.error:
 r.error&&isTemporary(o);if(!s||!p||this.#stopReason)throw o;(r.error||r.url!==s.url)&&(r=await this.#use(s.url,this.#connector.connect(s.url))),[a,s]=[s.call,void 0]}}throw new RoomraftError(
-"UNAVAILABLE",`the servers redirected the player more than ${REDIRECTS_MAX} times`)}async #follow(e,t,i,r){let a=this.#config.addresses.redirectTarget(i,e.url);if(r&&a===e.url)throw new RoomraftError(
-"UNAVAILABLE",`${withoutQuery(a)} redirects to itself`);r&&t.name==="ReconnectRoom"&&(r.call=avoiding(r.call,i));let s=t.name==="ReconnectRoom"&&!t.input.unreachable&&!(r&&i===this.#awaited),$=s&&
-this.#config.addresses.hasFailed(a);try{return await this.#use(a,$?this.#connector.connectBriefly(a):this.#connector.connect(a))}catch(n){if(!s||!isTemporary(n)||e.error||
-r&&!($&&n.code==="TIMEOUT"))throw n}}async #use(e,t){let{addresses:i}=this.#config,r=await t.catch(a=>{throw i.onFailed(e),(a.code!=="TIMEOUT"||!i.isLearned(e))&&this.#unreachable.
-add(e),a});if(this.#link?.close(),this.#link=r,this.#stopReason)throw this.#stopReason;return i.onConnected(r.url),this.#unreachable.has(r.url)&&this.#unreachable.
-clear(),r}async #request(e,t){t.name!=="ReconnectRoom"?await this.#logIn(e):t.mayBeReserved&&await this.#tryToLogIn(e),this.#hasAsked=!0;let i=await this.#ask(e,
-t);if(i.relay&&!t.input.relay&&this.#offered===this.#relayedPast)return this.#ask(e,relayed(t,i));let r=t.name==="ReconnectRoom"&&i.redirect;if(!r||r===t.input.unreachable)return i;
-let a=resolveRedirect(r,e.url);if(!this.#unreachable.delete(a))return i;let s=this.#isFirstRound&&!this.#silent.includes(a)?i.relay:void 0;return this.#ask(e,{...t,input:{
-...avoiding(t,r).input,relay:s}})}async #ask(e,{name:t,input:i}){this.#hasAccepted=!!i.relay,this.#awaited=i.relay?void 0:i.unreachable;let r=await e.request(t,i);return r.relay&&
-(this.#offered=`${r.redirect} ${r.relay}`),r}async #tryToLogIn(e){try{await this.#logIn(e)}catch(t){if(e.error||this.#isFirstRound&&isTemporary(t))throw e.error??t}}async #logIn(e){
-let{token:t}=this.#config;if(t===void 0)return;let i=await e.request("Authenticate",{token:typeof t=="function"?await t():t});if(!i.success)throw new RoomraftError("UNAUTHORIZED",i.error)}};function redirected(e,{
-roomId:t,reservation:i}){let{name:r,input:a}=e;if(r!=="JoinRoom")return e;let s=a.reservation?void 0:a.roomType;return{name:r,input:{...a,roomType:s,roomId:t,reservation:i}}}function relayed(e,t){return{
-...e,input:{...redirected(e,t).input,relay:t.relay}}}function avoiding(e,t){return{...e,input:{...e.input,unreachable:t}}}var STEP={descend:2,numbers:3,remove:4,insert:5,repeat:6},KEYS=new WeakMap,Reader=class{#names=[];#at=4;#bytes;#view;#options;constructor(e,t={}){
+"UNAVAILABLE",`the servers redirected the player more than ${REDIRECTS_MAX} times`)}async #follow(e,t,i,r){let a=resolveRedirect(i,e.url);if(!a){let n=`"${i}" is invalid or not encrypted: corr\
+ect that server's --public-address`;throw new BlockedAddressError("INVALID_REQUEST",`the redirect to ${n}`)}if(r&&a===e.url)throw new RoomraftError("UNAVAILABLE",`${withoutQuery(a)} redirects to itsel\
+f`);r&&t.name==="ReconnectRoom"&&(r.call=avoiding(r.call,i));let s=t.name==="ReconnectRoom"&&!t.input.unreachable&&!(r&&i===this.#awaited),$=s&&this.#config.addresses.hasFailed(a);try{
+return await this.#use(a,$?this.#connector.connectBriefly(a):this.#connector.connect(a))}catch(n){if(!s||!isTemporary(n)||e.error||r&&!($&&n.code==="TIMEOUT"))throw n}}async #use(e,t){
+let{addresses:i}=this.#config,r=await t.catch(a=>{throw i.onFailed(e),(a.code!=="TIMEOUT"||!i.isLearned(e))&&this.#unreachable.add(e),a});if(this.#link?.close(),this.#link=
+r,this.#stopReason)throw this.#stopReason;return i.onConnected(r.url),this.#unreachable.has(r.url)&&this.#unreachable.clear(),r}async #request(e,t){t.name!=="Re\
+connectRoom"?await this.#logIn(e):t.mayBeReserved&&await this.#tryToLogIn(e),this.#hasAsked=!0;let i=await this.#ask(e,t);if(i.relay&&!t.input.relay&&this.#offered===
+this.#relayedPast)return this.#ask(e,relayed(t,i));let r=t.name==="ReconnectRoom"&&i.redirect;if(!r||r===t.input.unreachable)return i;let a=resolveRedirect(r,e.url);if(!a||!this.#unreachable.
+delete(a))return i;let s=this.#isFirstRound&&!this.#silent.includes(a)?i.relay:void 0;return this.#ask(e,{...t,input:{...avoiding(t,r).input,relay:s}})}async #ask(e,{name:t,
+input:i}){this.#hasAccepted=!!i.relay,this.#awaited=i.relay?void 0:i.unreachable;let r=await e.request(t,i);return r.relay&&(this.#offered=`${r.redirect} ${r.relay}`),r}async #tryToLogIn(e){
+try{await this.#logIn(e)}catch(t){if(e.error||this.#isFirstRound&&isTemporary(t))throw e.error??t}}async #logIn(e){let{token:t}=this.#config;if(t===void 0)return;let i=await e.
+request("Authenticate",{token:typeof t=="function"?await t():t});if(!i.success)throw new RoomraftError("UNAUTHORIZED",i.error)}};function redirected(e,{roomId:t,reservation:i}){let{name:r,input:a}=e;if(r!==
+"JoinRoom")return e;let s=a.reservation?void 0:a.roomType;return{name:r,input:{...a,roomType:s,roomId:t,reservation:i}}}function relayed(e,t){return{...e,input:{...redirected(e,t).input,relay:t.relay}}}
+function avoiding(e,t){return{...e,input:{...e.input,unreachable:t}}}var STEP={descend:2,numbers:3,remove:4,insert:5,repeat:6},KEYS=new WeakMap,Reader=class{#names=[];#at=4;#bytes;#view;#options;constructor(e,t={}){
 this.#options=t,this.#bytes=new Uint8Array(e),this.#view=new DataView(e),this.isState=String.fromCharCode(...this.#bytes.subarray(0,3))==="$rf",this.isOwn=this.#bytes[3]>
 1}read(e){let t=this.#read(e);if(this.#at>this.#bytes.length)throw new RangeError("a state is cut short");return t}#read(e){if(this.#bytes[3]%2){let t=this.#number(
 0,!1),i=new this.constructor(this.#view.buffer);return i.#at=this.#at,this.#at+=t,e=this.#writable(e),{value:e,changes:this.#change(e,i)}}return e=this.
@@ -181,67 +181,67 @@ this.#leaving}async #leave(){this.#onEnd?.(this.id),this.#requests.isIdle||await
 let e=()=>this.#finish(new RoomraftError("TIMEOUT","the room did not send its state")),t=countdown(this.#config.timeoutMs,e,()=>this.#link?.heartbeat.isTransferring),i=await this.
 #firstState;if(t(),i)throw i}#receive(e,t){if(this.#rollbacks.observe(e,t),this.#moments.observe(e),e===BINARY)this.#receiveBinary(t);else if(e==="RoomMessage")
 this.#receiveMessage(t);else if(e==="$recent"){this.#seen.catchUp(t,!this.token)&&this.#inbox.deliver(MISSED,{},!0);for(let i of t.messages??[])this.#receive("RoomMessa\
-ge",i)}else if(e==="$redirect"){let i=new RoomraftError("UNAVAILABLE","the room has moved to another server");this.#reconnect(i,this.#config.addresses.redirectTarget(t.address,this.address))}else
-e==="$timers"?this.#deadlines=new Map(Object.entries(t).map(([i,r])=>[i,Date.now()+r])):e==="$tick"?notify(this.#tickHandlers,...t):e==="$restored"?this.#requests.repeatAll():e===
-"$uncertain"&&this.#reportUncertain(withoutRequests(t.messages),"the room's server was lost")}#reportUncertain(e,t){e.length&&notify(this.#statusHandlers,this.#status,{
-error:new RoomraftError("UNAVAILABLE",t),uncertain:e,unsent:[]})}#receiveBinary(e){let t=new Reader(e,this.#config);if(!t.isState)return this.#seen.addBinary(),this.#inbox.
-deliver(BINARY,e,!0);this.#moments.receive(t.isOwn,()=>{if(t.isOwn)return this.#setOwn(t.read(this.own).value);let{value:i,changes:r}=t.read(this.state);return this.#setState(i,
-r,i===r)})}#receiveMessage(e){let{type:t,data:i}=e;if(!this.#seen.add(e))return;if(t==="$response")return this.#requests.receive(i);if(t==="$own")return this.#moments.receive(
-!0,()=>this.#setOwn(updated(this.own,e,this.#config)));if(t==="$state")return this.#moments.receive(!1,()=>this.#setJsonState(e));if(this.#inbox.deliver(t,i,t[0]!==
-"$"||t===MISSED),t!=="$left")return;let r=new RoomraftError("REMOVED",i.reason,i.reason===UNFILLED?"unfilled":void 0);if(i.canReconnect)return this.#reconnect(r);if(!this.#hasEnded)return this.
-#finish(r);this.#settleFirstState(),this.#disconnect(),setTimeout(()=>this.#finish(r))}#setJsonState(e){let t=this.#setState(updated(this.state,e,this.#config),
-e.data,e.whole);return()=>{t(),this.#inbox.deliver("$state",e.data)}}#setState(e,t,i){return this.state=e,i&&this.own!==void 0&&(this.own=void 0,setTimeout(()=>this.own===void 0&&this.
-#setOwn(void 0)(),OWN_STATE_WAIT_MS)),this.#settleFirstState(),()=>notify(this.#stateHandlers,e,t)}#setOwn(e){return this.own=e,()=>{notify(this.#ownHandlers,e),
-this.#inbox.deliver("$own",e)}}async #takeSeat(e,t,i,r,a){this.#search=e;let{link:s,response:$,relayedPast:n}=await e.run(t,i,r,a);if(this.#relayedPast=n,this.#search=
-void 0,this.#status==="left")return giveUpSeat(s),s.close();this.#link=s,s.heartbeat.tolerance=this.#tolerance,this.#connectedAt=Date.now(),this.id=$.roomId,this.playerId=
-$.playerId,this.token=$.sessionToken,this.#hasEnded=!!$.ended,s.onEcho=p=>{this.#reportUncertain(toMessages(this.#outbox.onEcho(p,s)),"the room does not acknowledge messages")};
-let o=this.#outbox.resume($.handled,this.#linkToRoom);return this.#requests.repeatAll(),this.#setStatus("playing",void 0,o),s.listen((p,h)=>{this.#link===s&&(this.
-ping!==void 0&&(this.#tolerance=s.heartbeat.tolerance=1),this.#receive(p,h))},p=>this.#link===s&&this.#reconnect(p)),$}async #reconnect(e,t){if(this.#leaving&&
-this.#requests.isIdle)return this.#finish();if(!this.#link)return;let{url:i,isSilent:r,error:a}=this.#link;r&&(this.#tolerance=Math.min(this.#tolerance*
-2,4));let{addresses:s,capabilities:$}=this.#config;a&&s.onFailed(i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),o=!t&&Date.now()-this.#connectedAt<SHORT_LIVED_MS;if(this.
-#shortLivedCount=o?this.#shortLivedCount+1:0,this.#setStatus("reconnecting",e,this.#disconnect()),this.status!=="reconnecting")return;let p=this.#search=new Search(
-this.#config,r?[i]:[],this.#relayedPast),h={remembers:!0,lastSend:this.#outbox.lastNumber,playerData:this.#playerData},v=this.token?{name:"ReconnectRoom",input:{sessionToken:this.
-token,...h,...$}}:{name:"JoinRoom",input:{roomId:this.id,watch:!0,playerData:this.#playerData,...$}},l=Date.now(),c=()=>globalThis.document?.hidden&&Date.now()-l<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>
-1&&await p.backOff(this.#shortLivedCount*1e3),await this.#takeSeat(p,v,n,RECONNECT_TIMEOUT_MS,c)}catch(u){this.#finish(u)}}#finish(e){if(this.#status!=="left"){
-for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(e),this.#requests.
-giveUpAll(e?.message??"the player has left the room"),this.#setStatus("left",e,this.#disconnect().concat(this.#outbox.giveUp()),this.#outbox.drain())}}#disconnect(){
-let e=this.#link;return this.#link=void 0,this.#moments.reset(),e?.close(),e?this.#outbox.onClosed(e):[]}#setStatus(e,t,i=[],r=[]){this.#status=e,notify(
-this.#statusHandlers,e,{error:t,uncertain:withoutRequests(toMessages(i)),unsent:toMessages(r)})}#abandon(){this.#search?.abandon(),this.#search=void 0,this.#link&&
-giveUpSeat(this.#link),this.#finish()}#wake=()=>{this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){e.request("LeaveRoom",{}).catch(()=>{})}var RELOAD_KEY="\
-roomraft seats",DISCARD_KEY="roomraft seats of a hidden page",KEPT_MAX=16,PRIVATE_ID=/^[^:]+-([A-Z2-9]{8})$/,ofPage;function keptSeats(){return ofPage??=new KeptSeats}function canKeepSeats(){try{return!!(globalThis.
-sessionStorage&&globalThis.addEventListener)}catch{return!1}}var KeptSeats=class{#seats=new Set;#inUse=new WeakSet;#givingUp;constructor(){try{let e=globalThis.sessionStorage,t=globalThis.
-document?.wasDiscarded,i=e.getItem(RELOAD_KEY)??(t?e.getItem(DISCARD_KEY):null);this.#store(RELOAD_KEY,!1),globalThis.addEventListener("pageshow",()=>this.#store(RELOAD_KEY,!1)),globalThis.
-addEventListener("pagehide",()=>this.#store(RELOAD_KEY,!0)),globalThis.addEventListener("visibilitychange",()=>this.#storeIfHidden()),this.#seats=new Set(JSON.parse(i??"[]")),this.
-#storeIfHidden()}catch{warn("keepSeat needs sessionStorage")}}async take({urls:e,book:t,login:i,timeoutMs:r,call:a,signal:s,newSeat:$,resume:n,enter:o}){if(s&&(await s).aborted)return o();let p=d=>JSON.
-stringify([e,d]),h=[a,{code:normalized(a.roomId??"")}].map(p),v=()=>Array.from(this.#seats).filter(d=>!this.#inUse.has(d)&&h.some(f=>d.keys.includes(f)));i&&v().length&&await i.refresh(
-r);let l=v().find(d=>!i||(d.user??0)===i.user);$&&await(this.#givingUp=Promise.all([this.#givingUp,l&&this.#giveUp(l,n)]));let c=(l&&!$?await this.#resume(l,n):void 0)??
-await o(),u=Array.from(PRIVATE_ID.exec(c.id)??[],d=>p({code:normalized(d)}));return this.#add(c,{keys:u.concat(p(a),p({roomId:c.id})),token:c.token,team:c.team,user:i?.user,get memory(){return c[MEMORY]},
-get addresses(){return t.remember(c.address)}}),c}#add(e,t){this.#seats.add(t),this.#inUse.add(t),this.#storeIfHidden(),e.onStatus((i,{error:r})=>{i==="left"&&(isTemporary(
-r)?this.#inUse:this.#seats).delete(t),this.#storeIfHidden()})}async #resume(e,t){let i;this.#inUse.add(e);try{i=Object.assign(await t(e),{team:e.team})}catch(r){
-if(this.#inUse.delete(e),isTemporary(r))throw r}return this.#seats.delete(e),i}async #giveUp(e,t){this.#seats.delete(e),this.#storeIfHidden(),await t(e).then(i=>i.
-leave(),()=>{})}#storeIfHidden(){this.#store(DISCARD_KEY,globalThis.document?.hidden)}#store(e,t){try{if(globalThis.sessionStorage.removeItem(e),!t)return;let i=Array.from(this.
-#seats).slice(-KEPT_MAX),r=e===DISCARD_KEY?i.map(a=>({...a,memory:void 0})):i;globalThis.sessionStorage.setItem(e,JSON.stringify(r))}catch{}}};function normalized(e){return String(e).replace(/[\s\u2010-\u2015-]/g,
-"").toUpperCase()}var Login=class{token;#lastToken;constructor(e,t){this.token=typeof e=="function"?async()=>this.#lastToken=await e():e,this.#lastToken=typeof e=="string"?e:/[?&]token=([^&,]*)/.
-exec(`${t}`)?.[1]}get user(){return Array.from(userOf(this.#lastToken??"")).reduce((e,t)=>(e*31+t.charCodeAt(0))%(2**47-115),0)}async refresh(e){let{token:t}=this;if(typeof t!="function")return;
-let i=()=>{};await new Promise(r=>{i=countdown(e,()=>r(void 0)),Promise.resolve(t()).then(r,r)}),i()}};function userOf(e){try{let{iss:t,sub:i}=JSON.parse(globalThis.atob(e.split(".")[1].replace(/-/g,"\
-+").replace(/_/g,"/")));return i===void 0?e:`${t} ${i}`}catch{return String(e)}}var WATCH_OPTIONS=["playerData"],JOIN_OPTIONS=WATCH_OPTIONS.concat("signal","newSeat"),CREATE_OPTIONS=JOIN_OPTIONS.concat(
-"options","metadata","private","preferredServerId","place","roundTrips"),MATCH_OPTIONS=JOIN_OPTIONS.concat("skill","region","roundTrips","attributes","party","onWait");function checkOptions(e,t){for(let[
-i,r]of Object.entries(e))if(!(r===void 0||t.includes(i)))throw new TypeError(`there is no option "${i}", only ${t.join(", ")}: put your own fields into playerData`)}var PastMatches=class{roomIds;#waits=[];add(e){
-this.roomIds=(this.roomIds??[]).filter(t=>t!==e).concat(e).slice(-8)}keepWait(e,t){this.#waits=this.#waits.concat({queue:e,resume:t}).slice(-8)}takeWait(e){let t=this.#waits.findIndex(
-i=>i.queue===e);return t<0?void 0:this.#waits.splice(t,1)[0].resume}},PROBE_TIMEOUT_MS=3e3,PROBE_ONLY_MS=1e4,Probe=class{#works;#failedAt=new Map;async onConnected(e){this.#failedAt.
-delete(e),this.#works===void 0&&(this.#works=!1,this.#works=await answersHttp(e))}onFailed(e){this.#failedAt.set(e,Date.now())}async isStillDown(e){let t=Date.now()-(this.
-#failedAt.get(e)??-1/0);if(!this.#works||t>=PROBE_ONLY_MS)return!1;let i=await answersHttp(e);return i===void 0&&this.#failedAt.delete(e),!i}};async function answersHttp(e){let t=withoutQuery(
-e).replace(/^ws/,"http").replace(/\/?$/,"/roomraft.js"),i=new globalThis.AbortController,r=setTimeout(()=>i.abort(),PROBE_TIMEOUT_MS);try{return(await globalThis.fetch(t,{method:"HEAD",cache:"no-store",
-signal:i.signal})).ok}catch{return i.signal.aborted?void 0:!1}finally{clearTimeout(r)}}var RoomList=class{#config;#call;#handler;#rooms=new Map;#search;#link;#isStopped=!1;constructor(e,t,i){
-this.#config=e,this.#call={name:"WatchRooms",input:{...t,addresses:!0}},this.#handler=i}async start(){return await this.#connect(),new Promise((e,t)=>{let{timeoutMs:i}=this.
-#config,r=countdown(i,()=>{this.#stop(),t(new RoomraftError("TIMEOUT",`no server sent the list within ${i/1e3} s`))},()=>!this.#link?.error&&this.#link?.heartbeat.isTransferring);
-this.#follow(()=>{r(),e(()=>this.#stop())})})}#stop(){this.#isStopped=!0,this.#search?.stop()}async #connect(){let{addresses:e,timeoutMs:t}=this.#config;
-this.#link=void 0,this.#search=new Search(this.#config),this.#link=(await this.#search.run(this.#call,e.ordered(),t)).link}async #follow(e){for(let t=Date.
-now();!this.#isStopped;){let i=this.#link;i&&(await this.#read(i,e),this.#config.addresses.onFailed(i.url),t=Date.now()),this.#isStopped||await this.#search?.
-backOff(Date.now()-t),this.#isStopped||await this.#connect().catch(()=>{})}}#read(e,t){return new Promise(i=>{e.listen((r,a)=>{if(r==="$rooms"){if(a.stale)return e.close();this.
-#apply(a),t()}},i)})}#apply({whole:e,rooms:t,removed:i=[],positions:r}){e&&this.#rooms.clear();for(let a of i)this.#rooms.delete(a);for(let a of t)this.#rooms.set(
-a.roomId,a);if(r){let a=new Set(t),s=Array.from(this.#rooms.values()).filter($=>!a.has($));t.forEach(($,n)=>s.splice(r[n],0,$)),this.#rooms=new Map(s.map($=>[$.roomId,$]))}notify([this.
-#handler],Array.from(this.#rooms.values()))}},REQUEUE_TIMEOUT_MS=6e4,SEAT_LOST_OUTAGE_MS=4e3,LINGER_MS=1e3,Ticket=class{#config;#input;#playerData;#key;#onWait;#signal;#resume;#search;#link;#replaced;#joining;#caller;constructor(e,t,i){
+ge",i)}else if(e==="$redirect"){let i=new RoomraftError("UNAVAILABLE","the room has moved to another server");this.#reconnect(i,resolveRedirect(t.address,this.address))}else e==="$timers"?this.
+#deadlines=new Map(Object.entries(t).map(([i,r])=>[i,Date.now()+r])):e==="$tick"?notify(this.#tickHandlers,...t):e==="$restored"?this.#requests.repeatAll():e==="$uncertain"&&this.
+#reportUncertain(withoutRequests(t.messages),"the room's server was lost")}#reportUncertain(e,t){e.length&&notify(this.#statusHandlers,this.#status,{error:new RoomraftError(
+"UNAVAILABLE",t),uncertain:e,unsent:[]})}#receiveBinary(e){let t=new Reader(e,this.#config);if(!t.isState)return this.#seen.addBinary(),this.#inbox.deliver(BINARY,e,!0);
+this.#moments.receive(t.isOwn,()=>{if(t.isOwn)return this.#setOwn(t.read(this.own).value);let{value:i,changes:r}=t.read(this.state);return this.#setState(i,r,i===r)})}#receiveMessage(e){
+let{type:t,data:i}=e;if(!this.#seen.add(e))return;if(t==="$response")return this.#requests.receive(i);if(t==="$own")return this.#moments.receive(!0,()=>this.#setOwn(updated(
+this.own,e,this.#config)));if(t==="$state")return this.#moments.receive(!1,()=>this.#setJsonState(e));if(this.#inbox.deliver(t,i,t[0]!=="$"||t===MISSED),t!=="$left")return;
+let r=new RoomraftError("REMOVED",i.reason,i.reason===UNFILLED?"unfilled":void 0);if(i.canReconnect)return this.#reconnect(r);if(!this.#hasEnded)return this.#finish(r);this.#settleFirstState(),
+this.#disconnect(),setTimeout(()=>this.#finish(r))}#setJsonState(e){let t=this.#setState(updated(this.state,e,this.#config),e.data,e.whole);return()=>{t(),this.
+#inbox.deliver("$state",e.data)}}#setState(e,t,i){return this.state=e,i&&this.own!==void 0&&(this.own=void 0,setTimeout(()=>this.own===void 0&&this.#setOwn(void 0)(),OWN_STATE_WAIT_MS)),
+this.#settleFirstState(),()=>notify(this.#stateHandlers,e,t)}#setOwn(e){return this.own=e,()=>{notify(this.#ownHandlers,e),this.#inbox.deliver("$own",e)}}async #takeSeat(e,t,i,r,a){
+this.#search=e;let{link:s,response:$,relayedPast:n}=await e.run(t,i,r,a);if(this.#relayedPast=n,this.#search=void 0,this.#status==="left")return giveUpSeat(s),s.close();
+this.#link=s,s.heartbeat.tolerance=this.#tolerance,this.#connectedAt=Date.now(),this.id=$.roomId,this.playerId=$.playerId,this.token=$.sessionToken,this.#hasEnded=!!$.ended,
+s.onEcho=p=>{this.#reportUncertain(toMessages(this.#outbox.onEcho(p,s)),"the room does not acknowledge messages")};let o=this.#outbox.resume($.handled,this.#linkToRoom);
+return this.#requests.repeatAll(),this.#setStatus("playing",void 0,o),s.listen((p,h)=>{this.#link===s&&(this.ping!==void 0&&(this.#tolerance=s.heartbeat.tolerance=1),this.
+#receive(p,h))},p=>this.#link===s&&this.#reconnect(p)),$}async #reconnect(e,t){if(this.#leaving&&this.#requests.isIdle)return this.#finish();if(!this.
+#link)return;let{url:i,isSilent:r,error:a}=this.#link;r&&(this.#tolerance=Math.min(this.#tolerance*2,4));let{addresses:s,capabilities:$}=this.#config;a&&s.onFailed(
+i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),o=!t&&Date.now()-this.#connectedAt<SHORT_LIVED_MS;if(this.#shortLivedCount=o?this.#shortLivedCount+1:0,this.#setStatus(
+"reconnecting",e,this.#disconnect()),this.status!=="reconnecting")return;let p=this.#search=new Search(this.#config,r?[i]:[],this.#relayedPast),h={remembers:!0,lastSend:this.
+#outbox.lastNumber,playerData:this.#playerData},v=this.token?{name:"ReconnectRoom",input:{sessionToken:this.token,...h,...$}}:{name:"JoinRoom",input:{roomId:this.id,watch:!0,playerData:this.
+#playerData,...$}},l=Date.now(),c=()=>globalThis.document?.hidden&&Date.now()-l<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await p.backOff(this.#shortLivedCount*1e3),await this.
+#takeSeat(p,v,n,RECONNECT_TIMEOUT_MS,c)}catch(u){this.#finish(u)}}#finish(e){if(this.#status!=="left"){for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(t,this.
+#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(e),this.#requests.giveUpAll(e?.message??"the player has left the room"),this.
+#setStatus("left",e,this.#disconnect().concat(this.#outbox.giveUp()),this.#outbox.drain())}}#disconnect(){let e=this.#link;return this.#link=void 0,
+this.#moments.reset(),e?.close(),e?this.#outbox.onClosed(e):[]}#setStatus(e,t,i=[],r=[]){this.#status=e,notify(this.#statusHandlers,e,{error:t,uncertain:withoutRequests(
+toMessages(i)),unsent:toMessages(r)})}#abandon(){this.#search?.abandon(),this.#search=void 0,this.#link&&giveUpSeat(this.#link),this.#finish()}#wake=()=>{
+this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){e.request("LeaveRoom",{}).catch(()=>{})}var RELOAD_KEY="roomraft seats",DISCARD_KEY="roomraft seats of a hidden page",
+KEPT_MAX=16,PRIVATE_ID=/^[^:]+-([A-Z2-9]{8})$/,ofPage;function keptSeats(){return ofPage??=new KeptSeats}function canKeepSeats(){try{return!!(globalThis.sessionStorage&&globalThis.addEventListener)}catch{
+return!1}}var KeptSeats=class{#seats=new Set;#inUse=new WeakSet;#givingUp;constructor(){try{let e=globalThis.sessionStorage,t=globalThis.document?.wasDiscarded,i=e.getItem(RELOAD_KEY)??
+(t?e.getItem(DISCARD_KEY):null);this.#store(RELOAD_KEY,!1),globalThis.addEventListener("pageshow",()=>this.#store(RELOAD_KEY,!1)),globalThis.addEventListener("pagehide",()=>this.#store(
+RELOAD_KEY,!0)),globalThis.addEventListener("visibilitychange",()=>this.#storeIfHidden()),this.#seats=new Set(JSON.parse(i??"[]")),this.#storeIfHidden()}catch{warn("keepSeat ne\
+eds sessionStorage")}}async take({urls:e,book:t,login:i,timeoutMs:r,call:a,signal:s,newSeat:$,resume:n,enter:o}){if(s&&(await s).aborted)return o();let p=d=>JSON.stringify([e,d]),h=[a,{code:normalized(
+a.roomId??"")}].map(p),v=()=>Array.from(this.#seats).filter(d=>!this.#inUse.has(d)&&h.some(f=>d.keys.includes(f)));i&&v().length&&await i.refresh(r);let l=v().find(d=>!i||(d.user??0)===
+i.user);$&&await(this.#givingUp=Promise.all([this.#givingUp,l&&this.#giveUp(l,n)]));let c=(l&&!$?await this.#resume(l,n):void 0)??await o(),u=Array.from(PRIVATE_ID.exec(
+c.id)??[],d=>p({code:normalized(d)}));return this.#add(c,{keys:u.concat(p(a),p({roomId:c.id})),token:c.token,team:c.team,user:i?.user,get memory(){return c[MEMORY]},get addresses(){return t.remember(
+c.address)}}),c}#add(e,t){this.#seats.add(t),this.#inUse.add(t),this.#storeIfHidden(),e.onStatus((i,{error:r})=>{i==="left"&&(isTemporary(r)?this.#inUse:this.#seats).
+delete(t),this.#storeIfHidden()})}async #resume(e,t){let i;this.#inUse.add(e);try{i=Object.assign(await t(e),{team:e.team})}catch(r){if(this.#inUse.delete(e),isTemporary(
+r))throw r}return this.#seats.delete(e),i}async #giveUp(e,t){this.#seats.delete(e),this.#storeIfHidden(),await t(e).then(i=>i.leave(),()=>{})}#storeIfHidden(){this.
+#store(DISCARD_KEY,globalThis.document?.hidden)}#store(e,t){try{if(globalThis.sessionStorage.removeItem(e),!t)return;let i=Array.from(this.#seats).slice(-KEPT_MAX),r=e===DISCARD_KEY?
+i.map(a=>({...a,memory:void 0})):i;globalThis.sessionStorage.setItem(e,JSON.stringify(r))}catch{}}};function normalized(e){return String(e).replace(/[\s\u2010-\u2015-]/g,"").toUpperCase()}var Login=class{token;#lastToken;constructor(e,t){
+this.token=typeof e=="function"?async()=>this.#lastToken=await e():e,this.#lastToken=typeof e=="string"?e:/[?&]token=([^&,]*)/.exec(`${t}`)?.[1]}get user(){return Array.from(userOf(this.
+#lastToken??"")).reduce((e,t)=>(e*31+t.charCodeAt(0))%(2**47-115),0)}async refresh(e){let{token:t}=this;if(typeof t!="function")return;let i=()=>{};await new Promise(r=>{i=countdown(e,()=>r(void 0)),
+Promise.resolve(t()).then(r,r)}),i()}};function userOf(e){try{let{iss:t,sub:i}=JSON.parse(globalThis.atob(e.split(".")[1].replace(/-/g,"+").replace(/_/g,"/")));return i===void 0?e:`${t} ${i}`}catch{return String(
+e)}}var WATCH_OPTIONS=["playerData"],JOIN_OPTIONS=WATCH_OPTIONS.concat("signal","newSeat"),CREATE_OPTIONS=JOIN_OPTIONS.concat("options","metadata","private","preferredServerId","place","roundTrips"),MATCH_OPTIONS=JOIN_OPTIONS.
+concat("skill","region","roundTrips","attributes","party","onWait");function checkOptions(e,t){for(let[i,r]of Object.entries(e))if(!(r===void 0||t.includes(i)))throw new TypeError(`there is no option \
+"${i}", only ${t.join(", ")}: put your own fields into playerData`)}var PastMatches=class{roomIds;#waits=[];add(e){this.roomIds=(this.roomIds??[]).filter(t=>t!==e).concat(e).slice(-8)}keepWait(e,t){
+this.#waits=this.#waits.concat({queue:e,resume:t}).slice(-8)}takeWait(e){let t=this.#waits.findIndex(i=>i.queue===e);return t<0?void 0:this.#waits.splice(t,1)[0].resume}},
+PROBE_TIMEOUT_MS=3e3,PROBE_ONLY_MS=1e4,Probe=class{#works;#failedAt=new Map;async onConnected(e){this.#failedAt.delete(e),this.#works===void 0&&(this.#works=!1,
+this.#works=await answersHttp(e))}onFailed(e){this.#failedAt.set(e,Date.now())}async isStillDown(e){let t=Date.now()-(this.#failedAt.get(e)??-1/0);if(!this.#works||t>=PROBE_ONLY_MS)
+return!1;let i=await answersHttp(e);return i===void 0&&this.#failedAt.delete(e),!i}};async function answersHttp(e){let t=withoutQuery(e).replace(/^ws/,"http").replace(/\/?$/,"/roomraft.js"),i=new globalThis.
+AbortController,r=setTimeout(()=>i.abort(),PROBE_TIMEOUT_MS);try{return(await globalThis.fetch(t,{method:"HEAD",cache:"no-store",signal:i.signal})).ok}catch{return i.signal.aborted?void 0:!1}finally{clearTimeout(
+r)}}var RoomList=class{#config;#call;#handler;#rooms=new Map;#search;#link;#isStopped=!1;constructor(e,t,i){this.#config=e,this.#call=
+{name:"WatchRooms",input:{...t,addresses:!0}},this.#handler=i}async start(){return await this.#connect(),new Promise((e,t)=>{let{timeoutMs:i}=this.#config,r=countdown(i,()=>{this.
+#stop(),t(new RoomraftError("TIMEOUT",`no server sent the list within ${i/1e3} s`))},()=>!this.#link?.error&&this.#link?.heartbeat.isTransferring);this.#follow(()=>{r(),
+e(()=>this.#stop())})})}#stop(){this.#isStopped=!0,this.#search?.stop()}async #connect(){let{addresses:e,timeoutMs:t}=this.#config;this.#link=void 0,
+this.#search=new Search(this.#config),this.#link=(await this.#search.run(this.#call,e.ordered(),t)).link}async #follow(e){for(let t=Date.now();!this.#isStopped;){
+let i=this.#link;i&&(await this.#read(i,e),this.#config.addresses.onFailed(i.url),t=Date.now()),this.#isStopped||await this.#search?.backOff(Date.now()-t),this.
+#isStopped||await this.#connect().catch(()=>{})}}#read(e,t){return new Promise(i=>{e.listen((r,a)=>{if(r==="$rooms"){if(a.stale)return e.close();this.#apply(a),t()}},i)})}#apply({
+whole:e,rooms:t,removed:i=[],positions:r}){e&&this.#rooms.clear();for(let a of i)this.#rooms.delete(a);for(let a of t)this.#rooms.set(a.roomId,a);if(r){let a=new Set(t),s=Array.
+from(this.#rooms.values()).filter($=>!a.has($));t.forEach(($,n)=>s.splice(r[n],0,$)),this.#rooms=new Map(s.map($=>[$.roomId,$]))}notify([this.#handler],Array.from(this.#rooms.
+values()))}},REQUEUE_TIMEOUT_MS=6e4,SEAT_LOST_OUTAGE_MS=4e3,LINGER_MS=1e3,Ticket=class{#config;#input;#playerData;#key;#onWait;#signal;#resume;#search;#link;#replaced;#joining;#caller;constructor(e,t,i){
 this.#config=e,this.#input=t,this.#playerData=i,this.#key=e.singleSearches&&JSON.stringify([t,i])}static async findMatch(e,t,{playerData:i,onWait:r,signal:a,...s}){let $=new this(
 e,{queue:t,...s},i),n=$.#others().find(o=>o.#key===$.#key&&!o.#isEnded&&!a?.aborted)??$;return n.#signal?.removeEventListener("abort",n.#stop),n.#caller?.
 reject(replaced()),n.#onWait=r,n.#signal=a,a?.addEventListener("abort",n.#stop),new Promise((o,p)=>{n.#caller={resolve:o,reject:p},n===$&&$.#run().then(h=>$.#caller?.

@@ -216,7 +216,7 @@ export class Search {
     const target = call.name === "ReconnectRoom" && response.redirect
     if (!target || target === call.input.unreachable) return response
     const url = resolveRedirect(target, link.url)
-    if (!this.#unreachable.delete(url)) return response
+    if (!url || !this.#unreachable.delete(url)) return response
     // After a silent connection or a round of failures, it may have been the client's network that failed.
     const relay = this.#isFirstRound && !this.#silent.includes(url) ? response.relay : undefined
     return this.#ask(link, { ...call, input: { ...avoiding(call, target).input, relay } })
