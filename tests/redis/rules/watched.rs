@@ -90,7 +90,9 @@ fn check_slots(seen: &[Seen], prefix: &str) -> usize {
             script = (command == "evalsha" || command == "eval").then(|| one.words[3].clone());
         } else if command != "publish" {
             let named = script.as_deref().and_then(tag).unwrap();
-            for key in one.words[1..].iter().filter(|word| word.starts_with(prefix)) {
+            // The members of the sweeps' lists are the prefixes of other slots.
+            let keys_max = if named == "sweeps" { 1 } else { usize::MAX };
+            for key in one.words[1..].iter().take(keys_max).filter(|word| word.starts_with(prefix)) {
                 assert_eq!(tag(key), Some(named), "{one:?}");
                 checked += 1;
             }
