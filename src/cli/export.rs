@@ -26,7 +26,7 @@ pub(super) struct Arguments {
     /// Room id, or TYPE:KEY of a named room
     #[arg(allow_hyphen_values = true)]
     room: String,
-    /// Output file; an existing one is replaced [default: standard output]
+    /// Output file; an existing one is replaced, unless it is a backup [default: standard output]
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
     /// Take the last snapshot of a running room instead of its current state
@@ -77,6 +77,9 @@ fn from_backup(backup: &Path, typed: &str) -> Result<RoomFile, Failure> {
 
 fn write(path: &Path, text: &str) -> io::Result<()> {
     let destination = Destination::open(path)?;
+    if destination.replaced_backup()?.is_some() {
+        return Err(io::Error::other("it is a backup: choose another name"));
+    }
     writeln!(destination.file(), "{}", printable::lines(text))?;
     destination.finish()
 }

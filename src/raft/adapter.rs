@@ -209,7 +209,8 @@ impl RaftAdapter {
     /// Streams a consistent backup of the registry and all room snapshots. It includes every write that was
     /// acknowledged before the call. The backup arrives in chunks, and is complete if no chunk is an error.
     /// [`check_backup`](super::check_backup) verifies it, and [`restore_backup`](super::restore_backup) creates a new
-    /// cluster from it.
+    /// cluster from it. Replace a stored backup only by one with the same
+    /// [`cluster_id`](super::Contents::cluster_id): nodes that have lost their disks are a new, empty cluster.
     ///
     /// # Errors
     /// `Unavailable` without a quorum; `Damaged` if no node has an intact copy of a room.
@@ -232,7 +233,10 @@ impl RaftAdapter {
         if !skips_damaged && let Err(error) = calls.registry().require_intact().await {
             return Err(AdapterError::Damaged(format!("{error}; `roomraft backup --partial` writes the other rooms")));
         }
-        Ok(recovery::stream(calls.registry(), skips_damaged, |stamp_ms| calls.wall_ms_of(stamp_ms)))
+        let cluster_id = self.status().and_then(|status| status.cluster_id);
+        let cluster_id =
+            cluster_id.ok_or_else(|| AdapterError::Unavailable("this node has no cluster yet".to_owned()))?;
+        Ok(recovery::stream(calls.registry(), cluster_id, skips_damaged, |stamp_ms| calls.wall_ms_of(stamp_ms)))
     }
 
     /// Waits for a fatal error of the node, such as a disk that fails or hangs, and returns the reason. The process

@@ -50,6 +50,7 @@ pub(crate) use recovery::{
     alone::RecoveryReport,
     backup::{VerifiedBackup, verify_backup},
     found::restore,
+    origin::Origin,
     reader::{backup_room, send_backup_snapshots, verify_open_backup},
 };
 #[cfg(feature = "cli")]

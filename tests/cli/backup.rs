@@ -1,8 +1,12 @@
-//! Backups to and from links, pipes, devices and the standard streams, as shell scripts use them.
+//! Backups to and from links, pipes, devices and the standard streams, as shell scripts use them, and what they replace.
 
-use std::process::Command;
+use std::{fs, process::Command};
 
-use test_support::{command::ended, process::Cluster};
+use test_support::{
+    command::{ended, run_in},
+    player::Player,
+    process::Cluster,
+};
 
 /// Test cases: a shell script, its expected exit code, and text expected on stderr. The scripts refer to devices by
 /// file descriptor, so that a bug cannot replace a device file.
@@ -44,6 +48,43 @@ async fn backup_writes_through_links_pipes_and_devices() {
             "{script}: {:?} {}",
             ended.code,
             ended.stderr
+        );
+    }
+}
+
+#[tokio::test]
+async fn backup_of_another_cluster_is_replaced_only_if_it_is_empty() {
+    let mut cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
+    let (folder, ops) = (cluster.folder.path().to_owned(), cluster.any().ops.clone());
+    let expect = |line: &str, code, message| {
+        let words: Vec<_> = line.split(' ').chain(["--ops", &ops, "--secret-file", "secret"]).collect();
+        let ended = run_in(&folder, &words);
+        assert!(ended.code == Some(code) && ended.stderr.contains(message), "{line}: {}", ended.stderr);
+    };
+    expect("backup --output empty", 0, "");
+    let (_player, place) = Player::join(&cluster.any().gateway, "relay").await.expect("a seat");
+    for _ in 0..2 {
+        expect("backup --output good", 0, "");
+    }
+    let good = fs::read(folder.join("good")).expect("a backup");
+    expect(&format!("export {} --output good", place.room_id), 1, "it is a backup");
+    fs::write(folder.join("damaged"), &good[..good.len() - 1]).expect("a file");
+    fs::write(folder.join("text"), "no backup").expect("a file");
+    std::os::unix::fs::symlink("good", folder.join("link")).expect("a link");
+
+    cluster.nodes[0].kill();
+    fs::remove_dir_all(&cluster.nodes[0].data_dir).expect("a new disk");
+    cluster.start().await;
+    for kept in ["good", "link", "damaged"] {
+        expect(&format!("backup --output {kept}"), 1, "the backup of another cluster");
+    }
+    assert_eq!(fs::read(folder.join("good")).expect("a backup"), good);
+    for replaced in ["empty", "text"] {
+        expect(&format!("backup --output {replaced}"), 0, "");
+        let contents = roomraft::raft::check_backup(&folder.join(replaced)).expect("a backup");
+        assert_eq!(
+            contents.cluster_id.as_deref(),
+            cluster.any().status().await.expect("a status")["cluster_id"].as_str()
         );
     }
 }

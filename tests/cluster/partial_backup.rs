@@ -71,6 +71,7 @@ async fn partial_backup_restores_all_but_the_damaged_room() {
     assert!(restored.stderr.contains("lacks these damaged rooms: guild:large"), "{}", restored.stderr);
     assert_eq!(serde_json::from_str::<Value>(&done(restored)).expect("JSON")["missingRooms"], json!(["guild:large"]));
     cluster.start().await;
+    fs::remove_file(&whole).expect("the backup of the former cluster");
     done(command(&cluster, &["backup", "--output", &whole, "--ops", &cluster.any().ops]).await);
     assert_eq!(check_backup(whole.as_ref()).expect("a whole backup").rooms, 1);
     let state = until("the room", async || join(cluster.any(), "small").await?.heard("$state").await).await;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{STANDARD_STREAM, is_stream};
-use crate::{platform::files, util::private_files::create_file};
+use crate::{platform::files, raft::Origin, util::private_files::create_file};
 
 /// The open output of a backup. Dropping it before [`finish`](Self::finish) leaves an existing regular file unchanged.
 pub(in crate::cli) struct Destination {
@@ -58,6 +58,14 @@ impl Destination {
 
     pub(in crate::cli) fn file(&self) -> &File {
         &self.file
+    }
+
+    /// The origin of the backup that [`finish`](Self::finish) would replace, if there is one.
+    pub(in crate::cli) fn replaced_backup(&self) -> io::Result<Option<Origin>> {
+        match &self.replacement {
+            Some(Replacement { target, .. }) if target.try_exists()? => Origin::read(File::open(target)?),
+            _ => Ok(None),
+        }
     }
 
     pub(in crate::cli) fn finish(mut self) -> io::Result<()> {

@@ -28,7 +28,7 @@ pub(super) const STANDARD_STREAM: &str = "-";
 /// Write a point-in-time backup of the registry and all room states while the cluster keeps running
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
-    /// Output file, pipe or device, or - for standard output; an existing file is replaced only when the backup is complete
+    /// Output file, pipe or device, or - for standard output; an existing file is replaced only when the backup is complete, and never if it is the backup of another cluster
     #[arg(long, value_name = "FILE", required_unless_present = "check")]
     output: Option<PathBuf>,
     /// Only verify an existing backup in full and show its contents; - reads standard input
@@ -71,8 +71,21 @@ fn take(Arguments { request, partial, .. }: &Arguments, path: &Path) -> Result<V
     let destination =
         if *partial { Destination::open_new(path) } else { Destination::open(path) }.map_err(cannot_write)?;
     let backup = Source::download(request, *partial)?.copy(destination.file(), cannot_write)?;
+    let replaced = destination.replaced_backup().map_err(cannot_write)?;
+    if replaced.is_some_and(|former| !former.is_same_cluster(&backup.origin)) && !is_empty(path) {
+        return Err(Failure::Fault(format!(
+            "--output: {} is the backup of another cluster, and may be the last copy of its rooms: restore it if this \
+             cluster has lost its disks, and otherwise move it away",
+            path.display()
+        )));
+    }
     destination.finish().map_err(cannot_write)?;
     Ok(backup)
+}
+
+/// Whether a backup is known to have nothing worth restoring.
+fn is_empty(path: &Path) -> bool {
+    check(path).is_ok_and(|backup| backup.registry.room_count() == 0 && backup.registry.all_calls().is_empty())
 }
 
 pub(super) fn check(path: &Path) -> Result<VerifiedBackup, Failure> {

@@ -11,15 +11,21 @@ use std::{
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::{Contents, RecoveryError};
+use super::{
+    Contents, RecoveryError,
+    origin::{Origin, with_cluster_id},
+};
 use crate::{
     model::RoomId,
-    raft::storage::{
-        snapshots::{
-            format::{SnapshotItem, read_items},
-            outgoing::OutgoingSnapshot,
+    raft::{
+        storage::{
+            snapshots::{
+                format::{SnapshotItem, read_items},
+                outgoing::OutgoingSnapshot,
+            },
+            state::shared_registry::SharedRegistry,
         },
-        state::shared_registry::SharedRegistry,
+        types::SnapshotMeta,
     },
     registry::{Record, Registry},
     util::{task::spawn, threads},
@@ -42,6 +48,7 @@ fn read_max() -> Duration {
 /// `wall_ms_of` converts the backup's cluster time to wall-clock time, which a reader of the file could not do.
 pub(in crate::raft) fn stream(
     shared: &SharedRegistry,
+    cluster_id: String,
     skips_damaged: bool,
     wall_ms_of: impl FnOnce(u64) -> u64,
 ) -> mpsc::Receiver<io::Result<Bytes>> {
@@ -49,6 +56,7 @@ pub(in crate::raft) fn stream(
     let mut view = shared.state();
     let as_of = wall_ms_of(view.registry.now_ms());
     pieces_of(|pieces| async move {
+        view.applied.membership = with_cluster_id(&view.applied.membership, cluster_id)?;
         let shifted = threads::blocking(move || {
             view.registry.set_time(as_of);
             view
@@ -99,11 +107,12 @@ pub(crate) struct VerifiedBackup {
     pub(crate) registry: Registry,
     /// The rooms that a partial backup has left out. They are not in `registry`.
     pub(crate) missing: Vec<RoomId>,
+    pub(crate) origin: Origin,
 }
 
 impl VerifiedBackup {
     pub(crate) fn contents(&self) -> Contents {
-        Contents::of(&self.registry)
+        Contents { cluster_id: self.origin.cluster_id.clone(), ..Contents::of(&self.registry) }
     }
 
     /// Names the missing rooms, if there are any.
@@ -121,11 +130,11 @@ pub(super) fn verify_file(path: &Path) -> Result<VerifiedBackup, RecoveryError> 
 /// Verifies every byte of a backup. Blocks on I/O.
 pub(crate) fn verify_backup(mut backup: impl Read) -> io::Result<VerifiedBackup> {
     let mut collected = Collected::default();
-    read_items(&mut backup, &mut |item| {
+    let meta = read_items(&mut backup, &mut |item| {
         collected.take(item);
         Ok(())
     })?;
-    collected.verify()
+    collected.verify(&meta)
 }
 
 /// Collects registry records and the checksums of room snapshots, to rebuild and verify a registry.
@@ -152,18 +161,18 @@ impl Collected {
     }
 
     /// Builds the registry from the collected records. Fails if a room's snapshot is missing or damaged.
-    pub(super) fn verify(self) -> io::Result<VerifiedBackup> {
+    pub(super) fn verify(self, meta: &SnapshotMeta) -> io::Result<VerifiedBackup> {
         let invalid = |problem: String| io::Error::new(io::ErrorKind::InvalidData, problem);
         let mut registry = Registry::restore(self.records).map_err(|error| invalid(error.to_string()))?;
         for room_id in &self.missing {
             registry.forget_room(room_id);
         }
-        for (room_id, meta) in registry.snapshots() {
-            if self.room_bytes.get(&(room_id.clone(), meta.index)) != Some(&meta.crc32) {
+        for (room_id, saved) in registry.snapshots() {
+            if self.room_bytes.get(&(room_id.clone(), saved.index)) != Some(&saved.crc32) {
                 return Err(invalid(format!("the snapshot of room {room_id} is missing or damaged")));
             }
         }
-        Ok(VerifiedBackup { registry, missing: self.missing })
+        Ok(VerifiedBackup { registry, missing: self.missing, origin: Origin::of(meta) })
     }
 }
 

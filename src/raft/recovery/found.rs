@@ -46,7 +46,7 @@ pub fn restore_backup(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<Con
 
 pub(crate) fn restore(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<VerifiedBackup, RecoveryError> {
     StorageError::check_platform(data_dir)?;
-    let missing = verify_file(backup)?.missing;
+    let (missing, origin) = verify_file(backup).map(|verified| (verified.missing, verified.origin))?;
     if fs::read_dir(data_dir)
         .is_ok_and(|mut files| files.any(|file| !file.is_ok_and(|file| is_of_the_file_system(&file))))
     {
@@ -77,7 +77,7 @@ pub(crate) fn restore(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<Ver
 
     // Write the identity last: the node cannot start without it.
     identity.save(data_dir)?;
-    Ok(VerifiedBackup { registry, missing })
+    Ok(VerifiedBackup { registry, missing, origin })
 }
 
 /// Whether `file` is `lost+found`, which exists on a new volume and which only root can remove.

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | take a point-in-time backup of a running cluster | `backup` |
 //! | create a new cluster from a backup, in an empty data directory | `found` |
+//! | tell which cluster a backup is from | `origin` |
 //! | turn one node into a single-node cluster after a majority is permanently lost | `alone` |
 //!
 //! A backup has the form of a Raft snapshot, with a checksum over all its bytes; later releases can read it. A restored
@@ -12,6 +13,7 @@
 pub(super) mod alone;
 pub(super) mod backup;
 pub(super) mod found;
+pub(super) mod origin;
 #[cfg(feature = "cli")]
 pub(super) mod reader;
 
@@ -32,6 +34,8 @@ use crate::registry::Registry;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Contents {
+    /// The id of the cluster that a backup is from. `None` for a data directory, and in backups of earlier releases.
+    pub cluster_id: Option<String>,
     /// When the newest change was made, in milliseconds since 1970.
     pub as_of: u64,
     /// Number of servers that were online.

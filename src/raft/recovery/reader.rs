@@ -24,7 +24,7 @@ pub(crate) fn verify_open_backup(mut backup: &File) -> io::Result<VerifiedBackup
 pub(crate) fn backup_room(mut backup: impl Read, room_ids: &[RoomId]) -> io::Result<Option<(RoomRegistration, Bytes)>> {
     let mut collected = Collected::default();
     let mut snapshots = Vec::new();
-    read_items(&mut backup, &mut |item| {
+    let meta = read_items(&mut backup, &mut |item| {
         if let SnapshotItem::RoomBytes { room_id, bytes, .. } = &item
             && room_ids.contains(room_id)
         {
@@ -33,7 +33,7 @@ pub(crate) fn backup_room(mut backup: impl Read, room_ids: &[RoomId]) -> io::Res
         collected.take(item);
         Ok(())
     })?;
-    let registry = collected.verify()?.registry;
+    let registry = collected.verify(&meta)?.registry;
     let Some(record) = room_ids.iter().find_map(|room_id| registry.room(room_id)) else { return Ok(None) };
     Ok(snapshots.into_iter().find(|(room_id, _)| *room_id == record.room_id).map(|(_, bytes)| (record.clone(), bytes)))
 }

@@ -118,6 +118,19 @@ pub(in crate::raft) fn read_items(source: &mut dyn Read, take: TakeItem<'_>) -> 
     parser.finish()
 }
 
+/// Reads no further than the metadata needs. `None` if the source does not begin like a snapshot. Blocks on I/O.
+pub(in crate::raft) fn read_meta(source: &mut dyn Read) -> io::Result<Option<SnapshotMeta>> {
+    let mut parser = Parser::default();
+    let mut chunk = Vec::new();
+    while parser.meta.is_none()
+        && Read::take(&mut *source, 4096).read_to_end(&mut chunk)? > 0
+        && parser.feed(&chunk, &mut |_| Ok(())).is_ok()
+    {
+        chunk.clear();
+    }
+    Ok(parser.meta)
+}
+
 /// Parses a snapshot that arrives in chunks of any size.
 #[derive(Debug, Default)]
 pub(super) struct Parser {
