@@ -20,11 +20,12 @@ pub struct RaftConfig {
     /// `[::]`.
     pub advertise: Option<String>,
     /// Addresses of the other nodes, as `host:port`. The list may include this node, and a host name may resolve to
-    /// several nodes. An empty list creates a single-node cluster.
+    /// several nodes. An empty list creates a single-node cluster. Unless it listens on loopback, a new node first waits
+    /// 5 s, and joins a cluster that dials it in that time.
     pub peers: Vec<String>,
     /// The number of new nodes, including this one, required to form the cluster. Must be at least a majority of the
-    /// listed nodes. Defaults to the number of distinct peers plus this node. Set it if a host name resolves to several
-    /// nodes.
+    /// listed nodes. Defaults to the number of distinct peers plus this node. If a host name resolves to several
+    /// nodes, no new cluster forms without it.
     pub bootstrap_expect: Option<usize>,
     /// This node's data directory.
     pub data_dir: PathBuf,

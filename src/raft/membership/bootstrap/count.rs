@@ -14,7 +14,7 @@ pub(super) fn listed_nodes<'a>(
     let mut known = BTreeSet::from([own]);
     let mut unknown = 0;
     for addresses in entries {
-        let nodes: BTreeSet<_> = addresses.iter().filter_map(|address| answers.get(address)).copied().collect();
+        let nodes = answering_nodes(addresses, answers);
         unknown += match nodes.len() {
             0 => 1,
             // If exactly one node responds, assume that the name's other addresses belong to the same host.
@@ -28,6 +28,10 @@ pub(super) fn listed_nodes<'a>(
         known.extend(nodes);
     }
     known.len() + unknown
+}
+
+pub(super) fn answering_nodes(addresses: &[String], answers: &BTreeMap<String, NodeNumber>) -> BTreeSet<NodeNumber> {
+    addresses.iter().filter_map(|address| answers.get(address)).copied().collect()
 }
 
 /// Counts the distinct nodes at `addresses`. Each unresponsive address counts as one node.

@@ -64,6 +64,8 @@ struct Found {
     refusals: Vec<String>,
     /// Messages for the log about addresses at which no peer was found.
     notes: Vec<String>,
+    /// Why this node must not found a cluster, even if it has found enough nodes.
+    doubt: Option<String>,
 }
 
 /// Makes a node a member of a cluster.
@@ -131,6 +133,7 @@ impl Bootstrapper {
         let entries = self.discovery.entries().await;
         let mut addresses: BTreeSet<String> = entries.iter().flat_map(|entry| &entry.addresses).cloned().gather();
         addresses.extend(self.former_peers.iter().cloned());
+        addresses.extend(self.callers());
         if let Binding::Pledged { founder_address, .. } = binding {
             addresses.insert(founder_address.clone());
         }
@@ -158,13 +161,26 @@ impl Bootstrapper {
             }
         }
         self.discovery.count(&entries, &answers);
+        found.doubt = self.discovery.doubt(&entries, &answers);
+        // Read them again: one may have connected meanwhile.
+        if let Some(caller) = self.callers().first() {
+            found.doubt = Some(format!(
+                "a cluster has dialled this node from {caller}: give --peers its members (embedded: `RaftConfig::peers`)"
+            ));
+        }
         found
+    }
+
+    /// The nodes that stand in for `--peers`, if there are none: those of a cluster that knows this node's address.
+    fn callers(&self) -> Vec<String> {
+        if self.discovery.listens_for_cluster() { self.identity.callers() } else { Vec::new() }
     }
 
     /// Decides and performs the next bootstrap step. Returns the reason if the node must wait.
     async fn act(&self, binding: Binding, found: &Found) -> Result<Option<String>, BootstrapError> {
         let bound = match decide(&self.discovery.own(), &binding, &found.present) {
             Step::Bind(next) => self.bind(binding, next).await.map(|_| None),
+            Step::StartCollecting if found.doubt.is_some() => Ok(found.doubt.clone()),
             Step::StartCollecting => {
                 self.bind(binding, Binding::Collecting { cluster_id: ClusterId::random() }).await.map(|_| None)
             }
@@ -174,7 +190,10 @@ impl Bootstrapper {
                 self.bind(binding, Binding::Member { cluster_id }).await.map(|_| None)
             }
             Step::Join { addresses, .. } => Ok(Some(self.join(addresses).await)),
-            Step::Wait(why) => Ok(Some(why)),
+            Step::Wait(why) => Ok(Some(match found.doubt.as_ref().filter(|_| binding == Binding::Fresh) {
+                Some(doubt) => format!("{why}; {doubt}"),
+                None => why,
+            })),
             Step::Done => Ok(None),
         };
         bound.map(|why| why.map(|why| [vec![why], found.refusals.clone(), found.notes.clone()].concat().join("; ")))
