@@ -4,14 +4,18 @@ use std::{
     env,
     io::{self, Read},
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant, UNIX_EPOCH},
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use parking_lot::Mutex;
 use ring::hmac;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use ureq::{Agent, http::StatusCode};
+use ureq::{
+    Agent,
+    http::{HeaderMap, StatusCode},
+};
 
 use super::{config::WebhookConfig, key_download::tls_config, key_proxy::proxy_for};
 use crate::{
@@ -29,12 +33,15 @@ pub(super) const SERVICE: &str = "webhook";
 const POST_MAX: Duration = Duration::from_secs(15);
 /// The largest answer. Any response is read up to this size, so that its connection can be used again.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;
+/// The longest pause that `Retry-After` can ask for.
+const PAUSE_MAX: Duration = Duration::from_mins(5);
 const GONE: &str = "the webhook responded with 410 Gone";
 
 struct Webhook {
     config: WebhookConfig,
     agent: Agent,
     clock: Clock,
+    paused_until: Mutex<Instant>,
 }
 
 /// Defines the service, and has the end of each room reported to it. Scripts get a second one, which returns responses.
@@ -48,7 +55,12 @@ pub(super) fn define(
         agent = agent.tls_config(tls_config()).proxy(proxy_for(&config.url.to_string(), &|name| env::var(name).ok()));
     }
     let agent = agent.http_status_as_error(false).build().into();
-    let webhook = Arc::new(Webhook { config: config.clone(), agent, clock: manager.options().clock.clone() });
+    let webhook = Arc::new(Webhook {
+        config: config.clone(),
+        agent,
+        clock: manager.options().clock.clone(),
+        paused_until: Mutex::new(Instant::now()),
+    });
     if has_scripts {
         let webhook = Arc::clone(&webhook);
         let ask = move |request| async move { threads::blocking(move || webhook.ask(&request)).await? };
@@ -75,6 +87,9 @@ impl Webhook {
 
     /// Returns the start of a successful response's body; `None` after status 410.
     fn post(&self, request: &ServiceRequest, data: &Value) -> Result<Option<io::Result<Vec<u8>>>, ServiceError> {
+        if Instant::now() < *self.paused_until.lock() {
+            return Err("the webhook has asked for a pause with Retry-After".into());
+        }
         let id = request.id();
         let seconds = self.clock.wall_ms() / 1000;
         let body = event(request, data).to_string();
@@ -95,9 +110,26 @@ impl Webhook {
         match response.status() {
             status if status.is_success() => Ok(Some(read.map(|_| body))),
             StatusCode::GONE => Ok(None),
-            status => Err(format!("the webhook responded with {status}").into()),
+            status => {
+                if let Some(pause) = retry_after(response.headers(), self.clock.wall_ms()) {
+                    let mut paused_until = self.paused_until.lock();
+                    *paused_until = (Instant::now() + pause.min(PAUSE_MAX)).max(*paused_until);
+                }
+                Err(format!("the webhook responded with {status}").into())
+            }
         }
     }
+}
+
+/// Reads `Retry-After`, as seconds or as a date. A date is by the receiver's clock, which `Date` tells.
+fn retry_after(headers: &HeaderMap, now_ms: u64) -> Option<Duration> {
+    let text = |name| headers.get(name)?.to_str().ok();
+    let date = |name| httpdate::parse_http_date(text(name)?).ok();
+    if let Ok(seconds) = text("retry-after")?.parse() {
+        return Some(Duration::from_secs(seconds));
+    }
+    let now = date("date").unwrap_or(UNIX_EPOCH + Duration::from_millis(now_ms));
+    date("retry-after")?.duration_since(now).ok()
 }
 
 /// Builds the body of a post.

@@ -1,5 +1,7 @@
 //! `--webhook`: its settings and retries. The tests of `examples/database` verify its signatures.
 
+use std::time::{Duration, Instant};
+
 use roomraft::axum::{
     self, Json, Router,
     http::{HeaderMap, StatusCode},
@@ -8,7 +10,9 @@ use roomraft::axum::{
 use serde_json::{Value, json};
 use test_support::{
     command::{ended, roomraft},
+    player::Player,
     process::Cluster,
+    redis::RedisServer,
     wait::{DEADLINE, until},
     web_backend::{BACKEND_KEY, call},
 };
@@ -71,4 +75,70 @@ async fn event_is_repeated_with_its_id_until_status_410() {
     assert_eq!(event["timestamp"].as_str().unwrap().replace(char::is_numeric, "0"), "0000-00-00T00:00:00.000Z");
     let has_failed = async || node.http("/services").await.unwrap()["services"]["webhook"]["failed"] == 1;
     until("the kept event", async || has_failed().await.then_some(()).ok_or(())).await;
+}
+
+type Post = (Value, oneshot::Sender<(StatusCode, HeaderMap)>);
+
+/// Starts a node whose posts the test answers. One that it drops is accepted.
+async fn posting_node(backend: &[&str]) -> (Cluster, mpsc::UnboundedReceiver<Post>) {
+    let (listener, (sender, posts)) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), mpsc::unbounded_channel());
+    let url = format!("http://{}/", listener.local_addr().unwrap());
+    let receive = move |Json(event): Json<Value>| async move {
+        let (respond, response) = oneshot::channel();
+        let _ = sender.send((event, respond));
+        response.await.unwrap_or_default()
+    };
+    tokio::spawn(axum::serve(listener, Router::new().route("/", post(receive))).into_future());
+    let mut cluster = Cluster::new(1, &[backend, &["--webhook", &url]].concat());
+    cluster.nodes[0].set_variable("ROOMRAFT_WEBHOOK_SECRET", SECRET);
+    cluster.start().await;
+    (cluster, posts)
+}
+
+/// Joins a new room and leaves at once, which ends it.
+async fn play_match(cluster: &Cluster) -> String {
+    let (mut player, place) = Player::join(&cluster.any().gateway, "relay").await.unwrap();
+    player.call("LeaveRoom", json!({})).await.unwrap();
+    place.room_id
+}
+
+async fn end_of_a_joined_match_is_posted(backend: &[&str]) {
+    let (cluster, mut posts) = posting_node(backend).await;
+    let room_id = play_match(&cluster).await;
+    let (event, _) = timeout(DEADLINE, posts.recv()).await.unwrap().unwrap();
+    assert_eq!((&event["type"], &event["roomId"]), (&json!("room.ended"), &json!(room_id)));
+}
+
+#[tokio::test]
+async fn end_of_a_joined_match_is_posted_on_raft() {
+    end_of_a_joined_match_is_posted(&["--bootstrap-expect", "1"]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn end_of_a_joined_match_is_posted_on_redis() {
+    let redis = RedisServer::start(&[]);
+    end_of_a_joined_match_is_posted(&["--redis-url", &redis.url()]).await;
+}
+
+/// Returns the time from a 429 with these headers to the next post.
+async fn pause_after(headers: &[(&'static str, &str)]) -> Duration {
+    let (cluster, mut posts) = posting_node(&["--adapter", "memory"]).await;
+    play_match(&cluster).await;
+    let (_, respond) = timeout(DEADLINE, posts.recv()).await.unwrap().unwrap();
+    let headers = headers.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
+    let asked_at = Instant::now();
+    respond.send((StatusCode::TOO_MANY_REQUESTS, headers)).unwrap();
+    timeout(DEADLINE, posts.recv()).await.unwrap().unwrap();
+    asked_at.elapsed()
+}
+
+#[tokio::test]
+async fn retry_after_is_heeded_as_seconds_and_as_a_date_by_the_receivers_clock() {
+    let (seconds, date, _nonsense) = tokio::join!(
+        pause_after(&[("retry-after", "3")]),
+        pause_after(&[("date", "Sun, 06 Nov 1994 08:49:37 GMT"), ("retry-after", "Sun, 06 Nov 1994 08:49:40 GMT")]),
+        pause_after(&[("retry-after", "-1")]),
+    );
+    assert!(seconds.min(date) >= Duration::from_secs(3), "{seconds:?}, {date:?}");
 }

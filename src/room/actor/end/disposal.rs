@@ -59,6 +59,7 @@ impl RoomActor {
             self.queue_output();
         }
         let calls = self.context.with_calls(|calls| calls.unstored());
+        self.wait_for_recorded_entry().await;
         let is_removed = unregister_with(&self.shared, self.core(), reason, &calls).await;
         if is_removed {
             self.shared.restarts.forget(&self.core().room_id);

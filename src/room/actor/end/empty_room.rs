@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use crate::room::{actor::Countdown, shared::lease_deadline::LeaseDeadline};
 
@@ -25,12 +26,14 @@ impl WhenEmpty {
 }
 
 /// A room that a join has created is removed if nobody uses it.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 enum FirstUse {
     /// The room has been used, or ends anyway when it is empty.
     NotAwaited,
     /// Holds the time until the next check.
     Awaited(Countdown),
+    /// A player has entered. The token is cancelled once the registry knows that.
+    Entered(CancellationToken),
     /// The room ends for that reason.
     Missed,
 }
@@ -160,6 +163,14 @@ impl EmptyRoom {
 
     pub(super) fn set_used(&mut self) {
         self.first_use = FirstUse::NotAwaited;
+    }
+
+    pub(super) fn set_entered(&mut self, recorded: CancellationToken) {
+        self.first_use = FirstUse::Entered(recorded);
+    }
+
+    pub(super) fn recorded_entry(&self) -> Option<CancellationToken> {
+        if let FirstUse::Entered(recorded) = &self.first_use { Some(recorded.clone()) } else { None }
     }
 
     pub(super) fn end_unused(&mut self) {

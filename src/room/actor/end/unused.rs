@@ -8,6 +8,8 @@ use std::{
     time::Duration,
 };
 
+use tokio_util::sync::CancellationToken;
+
 use super::empty_room::WhenEmpty;
 use crate::{
     adapter::AdapterResult,
@@ -42,12 +44,27 @@ impl RoomActor {
 
     /// Records that a player has entered. The player need not wait for that, because snapshots record it too.
     pub(in crate::room::actor) fn note_entry(&mut self) {
+        // The end of an unused room is not reported. A former owner has left that mark if the room was to end anyway.
+        let may_be_marked = !self.core().was_joined() || self.empty.policy() == WhenEmpty::End;
+        let hides_end = self.is_end_reported() && may_be_marked && self.empty.recorded_entry().is_none();
+        self.core().set_joined();
         self.empty.player_entered();
-        if self.empty.awaits_first_use() {
-            self.empty.set_used();
+        if self.empty.awaits_first_use() || hides_end {
+            let recorded = CancellationToken::new();
+            self.empty.set_entered(recorded.clone());
             let adapter = Arc::clone(&self.shared.adapter);
             let core = Arc::clone(self.handle.core_arc());
-            spawn(async move { _ = core.gone.run_until_cancelled(adapter.set_room_used(&core.room_epoch())).await });
+            spawn(async move {
+                let _recorded = recorded.drop_guard();
+                core.gone.run_until_cancelled(adapter.set_room_used(&core.room_epoch())).await;
+            });
+        }
+    }
+
+    /// Call before the room is unregistered: its end must not overtake the record of its first entry.
+    pub(super) async fn wait_for_recorded_entry(&mut self) {
+        if let Some(recorded) = self.empty.recorded_entry().filter(|_| self.is_end_reported()) {
+            recorded.cancelled().await;
         }
     }
 
@@ -93,6 +110,10 @@ impl RoomActor {
     /// Lets the messages that arrive too late for an unused room create it again. Call once the room is unregistered.
     pub(super) fn return_messages_if_unused(&self) {
         self.core().ended_unused.store(self.empty.has_ended_unused(), Ordering::Release);
+    }
+
+    fn is_end_reported(&self) -> bool {
+        self.shared.caller.end_service.get().is_some()
     }
 
     fn is_deserted(&self) -> bool {

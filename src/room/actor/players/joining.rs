@@ -176,7 +176,6 @@ impl RoomActor {
 
     /// Sends the join or reconnect response to an admitted player, ahead of the messages that the hook sent.
     async fn send_response(&mut self, player: &Player, entry: SeatEntry) {
-        self.core().set_joined();
         self.note_entry();
         self.start_grace_of_others();
         self.context.with_calls(|calls| calls.set_room_idle(false));
