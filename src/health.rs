@@ -90,7 +90,7 @@ pub enum ProblemKind {
     ///
     /// Check its persistence and the rooms that the log names, and consider restoring its backup.
     LostData,
-    /// A server keeps files of rooms that it could not store in Redis again, and the newest is less than a day old.
+    /// A server keeps files of rooms whose last state it could not store, and the newest is less than a day old.
     ///
     /// Import those that you need with `roomraft import --replace FILE`, and remove the files from `lost-rooms`.
     LostRooms,

@@ -100,7 +100,7 @@ groups:
         expr: max(roomraft_problems{kind="lost_rooms"}) > 0
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $value }} rooms were not stored in Redis again, and are kept as files"
+          summary: "{{ $value }} rooms could not be stored, and are kept as files"
           action: "roomraft status names the servers, the folder and the command that imports a file"
       - alert: RoomraftFaultyStorage
         expr: max(roomraft_problems{kind="faulty_storage"}) > 0

@@ -20,7 +20,7 @@ use crate::{
 const NOTES_ALLOWANCE_BYTES: usize = 4 << 20;
 
 /// A [`RoomSnapshot`] that is not parsed. Not exported.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct RawSnapshot {
     pub(crate) room_id: RoomId,
     pub(crate) room_type: RoomType,

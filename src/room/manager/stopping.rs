@@ -144,6 +144,8 @@ impl DistributedRoomManager {
             }
             self.parts.hosting.dispose_rooms().await;
         }
+        let unsaved = local.shared.tally.unsaved.lock().iter().cloned().collect();
+        local.shared.lost_rooms.keep_last_states(unsaved).await;
         local.shared.work.finish(local.shared.work_patience).await;
         tokio::select! {
             biased;

@@ -1,6 +1,7 @@
-//! Keeps the states that a recovery has not stored, as files for `roomraft import`. Only operators delete them.
+//! Keeps the states that a recovery or a last save has not stored, as files for `roomraft import`. Only operators delete them.
 
 use std::{
+    collections::BTreeMap,
     fs,
     io::{self, Write},
     path::{Path, PathBuf},
@@ -8,14 +9,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tokio::{sync::Mutex, task::spawn_blocking, time::sleep};
+use tokio::{
+    sync::Mutex,
+    time::{sleep, timeout},
+};
 
 use super::health_finding::HealthFinding;
 use crate::{
-    adapter::LostRoom,
+    adapter::RawSnapshot,
     health::ProblemKind,
-    model::RoomFile,
-    util::private_files::{create_file, create_folder},
+    model::{Epoch, Metadata, RoomFile, RoomId, RoomType},
+    util::{
+        private_files::{create_file, create_folder},
+        threads,
+    },
 };
 
 /// Size limit of all files.
@@ -28,9 +35,23 @@ const MEASURED_FOR: Duration = Duration::from_secs(10);
 const COUNT_PERIOD: Duration = Duration::from_secs(5);
 /// How long a file is a problem. Files that nobody wants must not fail every later health check.
 const SHOWN_FOR: Duration = Duration::from_hours(24);
+/// How long a stop waits for each file, since the disk may be why the room was not saved.
+const WRITE_MAX: Duration = Duration::from_secs(5);
+
+/// What a file holds.
+#[derive(Debug)]
+pub(crate) struct UnstoredRoom {
+    pub(crate) room_type: RoomType,
+    pub(crate) is_locked: bool,
+    pub(crate) metadata: Metadata,
+    pub(crate) epoch: Epoch,
+    pub(crate) snapshot: RawSnapshot,
+}
 
 #[derive(Debug)]
 pub(crate) struct LostRooms {
+    /// The last saves that the backend has not acknowledged. They outlast their rooms' tasks, which a stop may abort.
+    last_states: parking_lot::Mutex<BTreeMap<RoomId, UnstoredRoom>>,
     folder: Option<Arc<Mutex<Folder>>>,
     /// The last count, if it has found a recent file.
     shown: parking_lot::Mutex<Option<HealthFinding>>,
@@ -39,7 +60,11 @@ pub(crate) struct LostRooms {
 impl LostRooms {
     pub(crate) fn new(data_dir: Option<&Path>) -> Self {
         let folder = data_dir.map(|data_dir| Folder { path: data_dir.join("lost-rooms"), used: None });
-        Self { folder: folder.map(|folder| Arc::new(Mutex::new(folder))), shown: parking_lot::Mutex::default() }
+        Self {
+            last_states: parking_lot::Mutex::default(),
+            folder: folder.map(|folder| Arc::new(Mutex::new(folder))),
+            shown: parking_lot::Mutex::default(),
+        }
     }
 
     pub(crate) fn finding(&self) -> Option<HealthFinding> {
@@ -53,7 +78,7 @@ impl LostRooms {
         let mut is_first = true;
         loop {
             let folder = path.clone();
-            let ages = spawn_blocking(move || file_ages(&folder)).await.unwrap_or_default();
+            let ages = threads::blocking(move || file_ages(&folder)).await.unwrap_or_default();
             let finding = finding(&path, ages.len());
             if std::mem::take(&mut is_first) && !ages.is_empty() {
                 tracing::warn!("{}", finding.message);
@@ -63,11 +88,34 @@ impl LostRooms {
         }
     }
 
+    pub(crate) fn note_last_state(&self, room: UnstoredRoom) {
+        self.last_states.lock().insert(room.snapshot.room_id.clone(), room);
+    }
+
+    pub(crate) fn forget_last_state(&self, room_id: &RoomId) {
+        self.last_states.lock().remove(room_id);
+    }
+
+    /// Writes the noted states of these rooms, and names each file in the log.
+    pub(crate) async fn keep_last_states(&self, rooms: Vec<RoomId>) {
+        for room in rooms {
+            let Some(last) = self.last_states.lock().remove(&room).filter(|_| self.folder.is_some()) else { continue };
+            match timeout(WRITE_MAX, self.keep(last)).await {
+                Ok(Ok(file)) => {
+                    let file = file.display();
+                    tracing::warn!(%room, %file, "a room's last state is kept for `roomraft import --replace`");
+                }
+                Ok(Err(error)) => tracing::error!(%room, %error, "a room's last state was not written to a file"),
+                Err(_) => return tracing::error!("the disk does not answer: no more last states are written to files"),
+            }
+        }
+    }
+
     /// Returns the path of the new file.
-    pub(crate) async fn keep(&self, lost: LostRoom) -> io::Result<PathBuf> {
+    pub(crate) async fn keep(&self, lost: UnstoredRoom) -> io::Result<PathBuf> {
         let folder = self.folder.as_ref().ok_or_else(|| io::Error::other("this server has no data directory"))?;
         let mut folder = Arc::clone(folder).lock_owned().await;
-        spawn_blocking(move || folder.add(&file_name(&lost), &exported(lost)?)).await?
+        threads::blocking(move || folder.add(&file_name(&lost), &exported(lost)?)).await?
     }
 }
 
@@ -113,7 +161,7 @@ fn file_ages(folder: &Path) -> Vec<Duration> {
 
 fn finding(folder: &Path, count: usize) -> HealthFinding {
     let message = format!(
-        "rooms that were not stored in Redis again are kept as files, {count} of them in {}: where a file has the better \
+        "rooms whose last state could not be stored are kept as files, {count} of them in {}: where a file has the better \
          state, run `roomraft import --replace FILE`, and then remove the files",
         folder.display()
     );
@@ -121,14 +169,14 @@ fn finding(folder: &Path, count: usize) -> HealthFinding {
 }
 
 /// Players choose keys, so only letters and digits of the id are used. Its checksum keeps the names apart.
-fn file_name(lost: &LostRoom) -> String {
+fn file_name(lost: &UnstoredRoom) -> String {
     let id = lost.snapshot.room_id.as_str();
     let plain = id.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_");
-    format!("{plain}-{:08x}-{}.json", crc32fast::hash(id.as_bytes()), lost.epoch.0)
+    format!("{plain}-{:08x}-{}-{}.json", crc32fast::hash(id.as_bytes()), lost.epoch.0, lost.snapshot.version)
 }
 
-fn exported(lost: LostRoom) -> io::Result<Vec<u8>> {
+fn exported(lost: UnstoredRoom) -> io::Result<Vec<u8>> {
     let snapshot = lost.snapshot.parse_with_order().map_err(io::Error::other)?;
-    let file = RoomFile::of_parts(&lost.record.room_type, lost.is_locked, lost.record.spec.metadata, snapshot);
+    let file = RoomFile::of_parts(&lost.room_type, lost.is_locked, lost.metadata, snapshot);
     Ok(serde_json::to_vec(&file)?)
 }

@@ -82,6 +82,7 @@ impl RoomActor {
             Ended::Disposed(reason) => self.dispose(reason).await,
             Ended::Failed(reason) => {
                 self.tell_players(reason, false);
+                self.wait_for_recorded_entry().await;
                 unregister(&self.shared, self.core(), reason).await;
             }
             Ended::Moved(owner) => self.forward_to_new_owner(owner).await,
@@ -115,11 +116,12 @@ impl RoomActor {
             let room = &self.core().room_id;
             let snapshot_version = self.context.saves.stored_version();
             let loss = match snapshot_version {
-                Some(_) => "all changes since its last snapshot are lost, unless its standby has a copy",
-                None => "the room is lost, because it has no snapshot",
+                Some(_) => "the room returns to its last snapshot, unless its standby has a copy",
+                None => "the room ends, because it has no snapshot",
             };
             tracing::error!(%room, snapshot_version, %error, "the last state was not saved: {loss}");
             self.shared.tally.unsaved.lock().insert(room.clone());
+            self.shared.lost_rooms.keep_last_states(vec![room.clone()]).await;
         } else {
             self.core().saved_for_stop.set();
         }

@@ -38,7 +38,10 @@ impl RoomActor {
         match over.run_until_cancelled(wait_for_stop(&mut self.receivers.stop)).await {
             // Leave the mailbox unhandled, since no further change could be saved.
             Some(stop) => self.ending.set(stop.into()),
-            None => self.timers.resume_after_pause(),
+            None => {
+                self.shared.lost_rooms.forget_last_state(&self.core().room_id);
+                self.timers.resume_after_pause();
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Offers the last snapshot of a lost room to a backend that may have lost it too.
+//! Offers the last snapshot of a lost room to a backend that may have lost it too, and keeps what no backend has taken.
 
 use std::{sync::Arc, time::Duration};
 
@@ -6,8 +6,13 @@ use tokio::time::{Instant, timeout};
 
 use crate::{
     adapter::{LeaseGap, LostRoom, RawSnapshot, Recovery, RunOrigin, retry},
-    model::{NewRoom, RoomTypeSpec},
-    room::{Player, actor::RoomActor, entry::token::SessionToken, shared::Shared},
+    model::{NewRoom, RoomType, RoomTypeSpec},
+    room::{
+        Player,
+        actor::RoomActor,
+        entry::token::SessionToken,
+        shared::{Shared, lost_rooms::UnstoredRoom},
+    },
     util::{log_limit::log_limited, task::spawn},
 };
 
@@ -48,15 +53,34 @@ impl RoomActor {
         let _ = timeout(KEEPING_MAX, spawn(report_unstored(shared, lost, reason))).await;
     }
 
+    /// Call before a room's last save, so that its state can become a file if the save does not succeed.
+    pub(super) fn note_last_state(&self, snapshot: &RawSnapshot) {
+        let core = self.core();
+        let Some(room_type) = self.recorded_type() else { return };
+        self.shared.lost_rooms.note_last_state(UnstoredRoom {
+            room_type,
+            is_locked: self.record.is_locked,
+            metadata: core.metadata(),
+            epoch: core.epoch(),
+            snapshot: snapshot.clone(),
+        });
+    }
+
+    /// The type in the room's record, which also says whether the room is private.
+    fn recorded_type(&self) -> Option<RoomType> {
+        let core = self.core();
+        if core.is_private && !core.saved_type.kind().has_fixed_id() {
+            core.room_type.private()
+        } else {
+            Some(core.saved_type.clone())
+        }
+    }
+
     /// Uses the stored state, because no hook may run any more. `None` if the room was never saved.
     fn as_lost(&self) -> Option<LostRoom> {
         let core = self.core();
         let (id, content) = self.context.saves.last_stored()?;
-        let room_type = if core.is_private && !core.saved_type.kind().has_fixed_id() {
-            core.room_type.private()?
-        } else {
-            core.saved_type.clone()
-        };
+        let room_type = self.recorded_type()?;
         let spec = RoomTypeSpec { max_players: core.max_players(), metadata: core.metadata(), ..core.config.spec() };
         let room_id = core.room_id.clone();
         let players = core.players();
@@ -95,7 +119,9 @@ impl RoomActor {
 async fn report_unstored(shared: Arc<Shared>, lost: LostRoom, reason: String) {
     let room = lost.snapshot.room_id.clone();
     let version = lost.snapshot.version;
-    let kept = shared.lost_rooms.keep(lost).await;
+    let LostRoom { record: NewRoom { room_type, spec, .. }, is_locked, epoch, snapshot, .. } = lost;
+    let kept =
+        shared.lost_rooms.keep(UnstoredRoom { room_type, is_locked, metadata: spec.metadata, epoch, snapshot }).await;
     let file = kept.map_or_else(|error| format!("not written: {error}"), |path| path.display().to_string());
     tracing::error!(%room, version, reason, file, "a room that ran here is not stored again: check whether its last saves are lost");
 }

@@ -214,8 +214,14 @@ impl RoomActor {
         let permit = self.wait_for_permit("save").await.ok_or(RoomError::Ended)?;
         let snapshot = self.take_snapshot(purpose);
         drop(permit);
+        if let (Purpose::Stop, Ok(snapshot)) = (purpose, &snapshot) {
+            self.note_last_state(snapshot);
+        }
         let paced_by = (purpose == Purpose::Stop).then_some(&*self.shared);
         let version = self.context.save_snapshot(snapshot, paced_by).await?;
+        if purpose == Purpose::Stop {
+            self.shared.lost_rooms.forget_last_state(&self.core().room_id);
+        }
         // A room that is not live yet would be created again after a crash.
         if self.core().has_started() {
             let calls = self.context.with_calls(|calls| calls.unstored());

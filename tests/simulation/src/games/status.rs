@@ -34,5 +34,7 @@ async fn problems(server: Arc<Server>) -> Vec<String> {
         problems.extend(finding.rooms.is_empty().then(|| format!("{:?}", finding.kind)));
         problems.extend(finding.rooms.iter().map(|room| format!("{:?} {room}", finding.kind)));
     }
+    // A stop without a majority leaves files, which only an operator removes.
+    problems.retain(|problem| problem != "LostRooms");
     problems
 }
