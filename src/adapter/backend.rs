@@ -52,7 +52,7 @@ impl Backend {
         self.unwrapped()?.sharded()
     }
 
-    fn unwrapped(&self) -> Option<&dyn InternalRegistry> {
+    pub(super) fn unwrapped(&self) -> Option<&dyn InternalRegistry> {
         self.roomraft_internal_registry(Sealed)
     }
 

@@ -1,6 +1,6 @@
 //! Backend calls that are not part of the public API. Other crates cannot reach them, so any release may change them.
 
-use std::{any::Any, collections::BTreeMap, path::Path, time::Duration};
+use std::{any::Any, collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -155,6 +155,8 @@ pub trait InternalRegistry: Send + Sync {
 
     /// Stores an entry under the hash of an idempotency key, unless an earlier one wins. Returns the winner.
     async fn store_key(&self, key: &str, entry: KeyEntry) -> AdapterResult<KeyEntry>;
+    /// Lists all entries. On Redis, that scans the whole database.
+    async fn list_keys(&self) -> AdapterResult<Vec<(Arc<str>, KeyEntry)>>;
 
     /// Stores records of a room's endings. Fails with `StoreFull` if they do not fit. On Raft it needs data format 10.
     async fn store_endings(&self, new: NewEndings) -> AdapterResult<()>;

@@ -39,7 +39,7 @@ use async_trait::async_trait;
 
 pub(crate) use backend::{Backend, Creator};
 pub use carry_over::{CarriedOver, carry_over};
-pub(crate) use carry_over::{Carrier, SourceRooms};
+pub(crate) use carry_over::{Fate, Inventory, ROOMS_IN_FLIGHT, Transfer};
 pub(crate) use death_report::{DeathReport, REPORT_LIFETIME, WITNESSED, WITNESSES, witnessed_end};
 pub use error::AdapterError;
 pub use event_ring::EVENT_BYTES_KEPT;

@@ -1,6 +1,6 @@
 //! The [`InternalRegistry`] of all backends that run a [`Registry`].
 
-use std::{any::Any, collections::BTreeMap, path::Path, time::Duration};
+use std::{any::Any, collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -134,6 +134,10 @@ impl<B: RegistryBackend> InternalRegistry for B {
         let write = outcome::epoch(propose(self, InternalOperation::StoreKey(key.into(), entry)).await?)?;
         let stored = self.look(wait_until_applied(self, write).await?, |registry| registry.key_entry(key)).await?;
         stored.ok_or_else(|| AdapterError::Unavailable("the idempotency key has just expired".to_owned()))
+    }
+
+    async fn list_keys(&self) -> AdapterResult<Vec<(Arc<str>, KeyEntry)>> {
+        Ok(self.view(Consistency::Linearizable).await?.all_keys())
     }
 
     async fn store_endings(&self, new: NewEndings) -> AdapterResult<()> {

@@ -1,12 +1,12 @@
 //! The internal calls of the Redis backend.
 
-use std::{any::Any, collections::BTreeMap, path::Path};
+use std::{any::Any, collections::BTreeMap, path::Path, sync::Arc};
 
 use bytes::Bytes;
 
 use super::{
     core::{Core, timed},
-    keys::{idempotency_base, servers_base},
+    keys::{idempotency_base, idempotency_hash, idempotency_prefix, servers_base},
     rooms::room_arguments,
     scripts::{
         self,
@@ -41,6 +41,21 @@ impl Core {
     ) -> AdapterResult<()> {
         call.extend(room_arguments(operation, room));
         self.room_call(&scripts::ROOMS, &room.room_id, call, &[]).await.map(drop)
+    }
+
+    /// The keys are spread over all slots, and have no index.
+    async fn scan_idempotency_keys(&self) -> AdapterResult<Vec<(Arc<str>, KeyEntry)>> {
+        let link = self.link()?;
+        let mut entries = Vec::new();
+        for key in link.scan(&idempotency_prefix(&self.options.prefix)).await? {
+            let Some(hash) = idempotency_hash(&self.options.prefix, &key) else { continue };
+            let fields = link.query(redis::cmd("HMGET").arg(&key).arg("final").arg("text")).await?;
+            // It may have expired meanwhile.
+            if let Ok((Some(is_final), Some(text))) = redis::from_redis_value::<(Option<u8>, Option<String>)>(fields) {
+                entries.push((hash.into(), KeyEntry { is_final: is_final == 1, text: text.into() }));
+            }
+        }
+        Ok(entries)
     }
 }
 
@@ -108,6 +123,9 @@ impl InternalRegistry for Core {
             let outcome = self.call(&scripts::IDEMPOTENCY, &base, &call, entry.text.as_bytes()).await?;
             let mut answer = outcome.done("the script of an idempotency key")?;
             Ok(KeyEntry { is_final: answer.text()? == "1", text: answer.text()?.into() })
+        },
+        async fn list_keys(&self) -> AdapterResult<Vec<(Arc<str>, KeyEntry)>> {
+            self.scan_idempotency_keys().await
         },
         async fn store_endings(&self, new: NewEndings) -> AdapterResult<()> {
             timed(self.write_endings(&new)).await

@@ -143,7 +143,17 @@ pub(super) fn sweeps_base(prefix: &str) -> String {
 
 /// Returns the key prefix for the hash of an idempotency key.
 pub(super) fn idempotency_base(prefix: &str, hash: &str) -> String {
-    format!("{prefix}{{idempotency:{hash}}}:")
+    format!("{}{hash}}}:", idempotency_prefix(prefix))
+}
+
+/// Returns what all of those begin with.
+pub(super) fn idempotency_prefix(prefix: &str) -> String {
+    format!("{prefix}{{idempotency:")
+}
+
+/// Returns the hash whose entry has this key.
+pub(super) fn idempotency_hash<'a>(prefix: &str, key: &'a str) -> Option<&'a str> {
+    key.strip_prefix(&idempotency_prefix(prefix))?.strip_suffix("}:entry")
 }
 
 /// Returns the key prefix of a room's endings.

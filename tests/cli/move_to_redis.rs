@@ -176,7 +176,7 @@ async fn diverged_room_is_reported_instead_of_being_overwritten() {
     let (mut player, room_id) = join(game.raft.any(), json!({ "roomId": game.rooms[0] })).await;
     set_name(&mut player, "changed").await;
     game.expect("drain", 0, "parked");
-    game.expect("move-to-redis", 1, &format!("{room_id}: Redis has another room, or another version"));
+    game.expect("move-to-redis", 1, &format!("{room_id}: the new backend has another room, or another version"));
     game.rejoin().await;
 }
 

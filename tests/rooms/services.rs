@@ -452,6 +452,7 @@ async fn backlog_is_carried_to_another_backend() {
     dispose(&manager, ada.room_id()).await;
     let other = backend();
     other.connect().await.unwrap();
+    manager.drain().await;
     carry_over(&**manager.adapter(), &*other).await.unwrap();
     let carried = summary(&other).await;
     assert_eq!((carried.waiting, carried.failed), (70, 1));

@@ -3,7 +3,6 @@
 //! The rooms are read from a backup, so the command never becomes a member of the cluster and cannot change it.
 
 mod report;
-mod transfer;
 
 use std::{collections::BTreeSet, fmt::Display, fs::File, path::PathBuf};
 
@@ -11,10 +10,7 @@ use clap::Args;
 use futures_util::{StreamExt, stream};
 use tokio::sync::mpsc;
 
-use self::{
-    report::{Fate, Report},
-    transfer::Transfer,
-};
+use self::report::Report;
 use super::{
     Failure,
     backup::{Source, is_stream},
@@ -22,8 +18,11 @@ use super::{
     query::ChangeRequest,
 };
 use crate::{
-    adapter::{AdapterError, Carrier, Consistency, DistributedAdapter, MemoryAdapter, SourceRooms},
-    model::{NodeId, RoomQuery, RoomRegistration, ServerId, ServerStatus},
+    adapter::{
+        AdapterError, Consistency, DistributedAdapter, Inventory, MemoryAdapter, ROOMS_IN_FLIGHT, Transfer,
+        decode_snapshot,
+    },
+    model::{NodeId, RoomRegistration},
     node::config::RedisArguments,
     raft::{send_backup_snapshots, verify_open_backup},
     redis::{RedisAdapter, RedisOptions, registry_exists},
@@ -35,8 +34,6 @@ use crate::{
 /// fences an earlier one without waiting for the old lease to expire.
 const CARRIER_SERVER: &str = "roomraft-move-to-redis";
 const CARRIER_NODE: NodeId = NodeId(1);
-/// How many rooms are copied at a time.
-const ROOMS_IN_FLIGHT: usize = 16;
 
 /// Copy the rooms of a drained Raft cluster to Redis; safe to repeat
 ///
@@ -64,11 +61,11 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let backup = open_backup(arguments)?;
     let verified = verify_open_backup(&backup).map_err(unreadable)?;
     output::warnings(verified.warning().as_slice());
-    let source = verified.registry;
+    let source = Inventory::of_registry(&verified.registry);
     if !arguments.dry_run {
         require_drained(&source)?;
     }
-    let report = super::runtime()?.block_on(copy(backup, &source, &options, arguments.dry_run))?;
+    let report = super::runtime()?.block_on(copy(backup, &verified.registry, &source, &options, arguments.dry_run))?;
     report.print(arguments.request.query.json);
     // In this order, a dry run that ends with "not drained" has found nothing else.
     report.conclude()?;
@@ -88,49 +85,35 @@ fn open_backup(arguments: &Arguments) -> Result<File, Failure> {
     source.spool(tempfile::tempfile)
 }
 
-/// Fails unless all servers are drained. An online server could claim a parked room, which would
-/// then run on both backends.
-fn require_drained(source: &Registry) -> Result<(), Failure> {
-    let online = source.servers().filter(|server| server.status == ServerStatus::Online);
-    let owners = SourceRooms::new(source.rooms(&RoomQuery::default())).owners;
-    let active: BTreeSet<_> = online.map(|server| server.server_id.clone()).chain(owners).gather();
-    if active.is_empty() {
-        return Ok(());
-    }
-    let names = active.iter().map(ServerId::as_str).collect::<Vec<_>>().join(", ");
+fn require_drained(source: &Inventory) -> Result<(), Failure> {
+    let Some(names) = source.undrained_servers() else { return Ok(()) };
     Err(Failure::Fault(format!(
         "the Raft cluster is not drained, so rooms could run on both backends: first run `roomraft drain` on {names}"
     )))
 }
 
-async fn copy(backup: File, source: &Registry, options: &RedisOptions, dry_run: bool) -> Result<Report, Failure> {
+async fn copy(
+    backup: File,
+    registry: &Registry,
+    source: &Inventory,
+    options: &RedisOptions,
+    dry_run: bool,
+) -> Result<Report, Failure> {
     let target = connect(options, dry_run).await.map_err(redis_failure)?;
-    let rooms = source.rooms(&RoomQuery::default());
-    warn_of_unserved_types(&*target, &rooms, options).await.map_err(redis_failure)?;
-    let mut report = Report::new(rooms.len(), dry_run);
-    for room in SourceRooms::new(rooms).unsaved {
-        report.add(room.room_id, Fate::Unsaved);
-    }
-    let transfer = Transfer { source, target: &*target, carrier: None, bytes_max: options.snapshots.bytes_max };
-    if dry_run {
-        copy_snapshots(backup, transfer, &mut report).await?;
-        return Ok(report);
-    }
-    let carrier =
-        Carrier::register(&*target, CARRIER_SERVER, source.servers().cloned()).await.map_err(redis_failure)?;
-    for room_type in source.types_that_sleep() {
-        carrier.declare_sleeping(room_type).await.map_err(redis_failure)?;
-    }
-    let copying = async {
-        carrier.carry_keys(source).await.map_err(|error| interrupted(&error))?;
-        carrier.carry_calls(&source.all_calls()).await.map_err(|error| interrupted(&error))?;
-        copy_snapshots(backup, Transfer { carrier: Some(&carrier), ..transfer }, &mut report).await
-    };
-    tokio::select! {
-        copied = copying => copied,
-        Err(error) = carrier.stay_alive() => Err(interrupted(&error)),
-    }?;
-    carrier.unregister().await.map_err(|error| interrupted(&error))?;
+    warn_of_unserved_types(&*target, &source.rooms, options).await.map_err(redis_failure)?;
+    let (sender, mut snapshots) = mpsc::channel(ROOMS_IN_FLIGHT);
+    let reader = tokio::task::spawn_blocking(move || send_backup_snapshots(&backup, &sender));
+    let saved = stream::poll_fn(move |context| snapshots.poll_recv(context)).map(|(room_id, bytes)| {
+        let saved =
+            decode_snapshot(&room_id, &bytes).map(|snapshot| (snapshot, registry.room_details(&room_id).cloned()));
+        (room_id, saved)
+    });
+    let carrier_id = (!dry_run).then_some(CARRIER_SERVER);
+    let transfer = Transfer { source, target: &*target, carrier_id, bytes_max: options.snapshots.bytes_max };
+    let mut report = Report::new(source.rooms.len(), dry_run);
+    let copied = transfer.run(saved.boxed(), &mut |room_id, fate| report.add(room_id, fate)).await;
+    copied.map_err(|error| interrupted(&error))?;
+    reader.await.map_err(unreadable)?.map_err(unreadable)?;
     Ok(report)
 }
 
@@ -171,18 +154,6 @@ async fn warn_of_unserved_types(
         ));
     }
     Ok(())
-}
-
-async fn copy_snapshots(backup: File, transfer: Transfer<'_>, report: &mut Report) -> Result<(), Failure> {
-    let (sender, mut snapshots) = mpsc::channel(ROOMS_IN_FLIGHT);
-    let reader = tokio::task::spawn_blocking(move || send_backup_snapshots(&backup, &sender));
-    let mut fates = stream::poll_fn(|context| snapshots.poll_recv(context))
-        .map(async |(room_id, bytes)| (transfer.room(&room_id, &bytes).await, room_id))
-        .buffer_unordered(ROOMS_IN_FLIGHT);
-    while let Some((fate, room_id)) = fates.next().await {
-        report.add(room_id, fate.map_err(|error| interrupted(&error))?);
-    }
-    reader.await.map_err(unreadable)?.map_err(unreadable)
 }
 
 fn unreadable(error: impl Display) -> Failure {

@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::{
+    adapter::Fate,
     cli::{Failure, output},
     model::RoomId,
     node::config::one_line,
@@ -17,18 +18,6 @@ use crate::{
 
 /// Interval between progress lines, which replace the progress bar if standard error is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(2);
-
-/// The outcome for one room, or the predicted outcome in a dry run.
-pub(super) enum Fate {
-    Copied,
-    /// An earlier run copied the room.
-    Present,
-    /// An earlier run copied the room, and it has since been disposed of.
-    Ended,
-    /// The room has no snapshot.
-    Unsaved,
-    Failed(String),
-}
 
 pub(super) struct Report {
     rooms: Rooms,

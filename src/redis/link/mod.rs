@@ -16,6 +16,7 @@ pub(super) mod permissions;
 mod replicas;
 mod route;
 mod router;
+mod scan;
 mod sentinel;
 pub(super) mod settings;
 

@@ -114,6 +114,11 @@ impl Router {
         })
     }
 
+    pub(super) fn masters(&self) -> Vec<Arc<Node>> {
+        let table = self.table.lock();
+        table.nodes.values().filter(|(_, role)| *role == Role::Master).map(|(node, _)| Arc::clone(node)).collect()
+    }
+
     async fn send_script(&self, slot: Slot, command: &Cmd) -> RedisResult<Value> {
         self.table.lock().admit_script(slot)?;
         let reply = self.send_to_slot(slot, command, false).await;

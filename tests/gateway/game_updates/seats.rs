@@ -4,7 +4,10 @@ use futures_util::future::join_all;
 use roomraft::{
     adapter::{Consistency, carry_over},
     internals::internal_registry,
-    model::{NewRoom, NewServer, RoomClaim, RoomSnapshot, RoomState, RoomType, RoomTypeSpec, RoomUpdate, ServerEpoch},
+    model::{
+        NewRoom, NewServer, RoomClaim, RoomSnapshot, RoomState, RoomType, RoomTypeSpec, RoomUpdate, ServerEpoch,
+        ServerStatus, ServerUpdate,
+    },
     prelude::*,
 };
 use test_support::wait::until;
@@ -72,8 +75,11 @@ async fn own_grace_and_probation_stay_on_another_backend(adapters: [Adapter; 2])
     let (room_id, room_type, state, players) = (room.room_id.clone(), room_type.clone(), Value::Null, Vec::new());
     let snapshot = RoomSnapshot { room_id, room_type, state, players, was_joined: true, version: 1, timestamp: 0 };
     old.save_snapshot(room.epoch, &snapshot).await.expect("its owner");
-    let room = old.claim_room(RoomClaim { claimant: register().await, room }).await.expect("an orphan").room_epoch();
+    let claimant = register().await;
+    let room = old.claim_room(RoomClaim { claimant: claimant.clone(), room }).await.expect("an orphan").room_epoch();
     internal_registry(&old).expect("built in").park_crashing_room(&room, "a crash", 60_000).await.expect("its owner");
+    let drained = ServerUpdate { status: Some(ServerStatus::Draining), ..ServerUpdate::default() };
+    old.update_server(&claimant, drained).await.expect("memory");
 
     carry_over(&old, &*adapters[0]).await.expect("both answer");
     let new = internal_registry(&*adapters[1]).expect("built in");

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use roomraft::{adapter::carry_over, internals::Recovery};
+use roomraft::{
+    adapter::{DistributedAdapter, carry_over},
+    internals::Recovery,
+    model::{ServerStatus, ServerUpdate},
+};
 
 use super::sides::{
     Side,
@@ -15,6 +19,8 @@ async fn carried() -> (Side, u64) {
     let mut old = Side::start().await;
     old.options.clock.advance(Duration::from_mins(1));
     old.play(0, &[Start, Save, Park]).await;
+    let drained = ServerUpdate { status: Some(ServerStatus::Draining), ..ServerUpdate::default() };
+    old.host.adapter.update_server(&old.host.server, drained).await.unwrap();
     let mut new = Side::start().await;
     carry_over(&old.host.adapter, &new.host.adapter).await.unwrap();
     new.play(0, &[Start, Save]).await;
