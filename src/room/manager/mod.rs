@@ -302,7 +302,14 @@ impl DistributedRoomManager {
         if config.flush_interval.is_zero() {
             config.flush_interval = self.options().flush_interval;
         }
-        R::roomraft_set_join_rules(Sealed, self, &name.defined());
+        // A default must not undo what the manager was told before.
+        let rules = R::roomraft_join_rules(Sealed);
+        if rules.is_closed_to_creators {
+            self.set_clients_may_create(name.defined(), false);
+        }
+        if rules.is_beside_other_seats {
+            self.set_beside_other_seats(name.defined(), true);
+        }
         self.parts.local.types.define(name, config, Arc::new(move || Box::new(factory())))?;
         self.parts.hosting.compare_now.notify_one();
         Ok(())
