@@ -5,10 +5,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, Creator, DistributedAdapter},
+    adapter::{AdapterError, AdapterResult, Consistency, Creator, DistributedAdapter, RawSnapshot},
     model::{
         NewRoom, NewServer, RoomClaim, RoomPhase, RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomTypeSpec,
-        RoomUpdate, ServerEpoch, ServerId, ServerRegistration,
+        RoomUpdate, SavedLogins, ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{CarriedDetails, KeyEntry, Rejection, RoomDetails, SleepRule, StoredCall},
     util::{crash_point::crash_point, gather::Gather, task::try_join_all},
@@ -117,7 +117,9 @@ impl<'a> Carrier<'a> {
         {
             registry.carry_details(&copy, carried).await?;
         }
-        self.to.save_snapshot(copy.epoch, snapshot).await?;
+        // Only the game knows whether the room may expire, and says so with its next save.
+        let saved = RawSnapshot { stays: true, ..RawSnapshot::of(snapshot)? };
+        self.to.save_raw(copy.epoch, &saved, &SavedLogins::default()).await?;
         crash_point("carry_over::saved").await;
         if let RoomPhase::Asleep(sleep) = room.phase() {
             match self.to.put_to_sleep(&copy, snapshot.version, sleep).await {
