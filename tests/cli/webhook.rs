@@ -41,8 +41,9 @@ async fn webhook_needs_a_url_and_a_long_secret() {
 
 #[tokio::test]
 async fn event_is_repeated_with_its_id_until_status_410() {
-    let (listener, (sender, mut posts)) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), mpsc::unbounded_channel());
-    let url = format!("http://game:a%2Fb@{}/", listener.local_addr().unwrap());
+    let (listener, (sender, mut posts)) =
+        (TcpListener::bind("127.0.0.1:0").await.expect("a port"), mpsc::unbounded_channel());
+    let url = format!("http://game:a%2Fb@{}/", listener.local_addr().expect("an address"));
     let receive = move |headers: HeaderMap, Json(event): Json<Value>| async move {
         // The base64 of `game:a/b`.
         assert_eq!(headers.get_all("authorization").iter().collect::<Vec<_>>(), ["Basic Z2FtZTphL2I="]);
@@ -61,7 +62,7 @@ async fn event_is_repeated_with_its_id_until_status_410() {
     let (_, room) = call(&node.ops, "create", None, &json!({ "roomType": "relay", "metadata": { "map": 1 } })).await;
     call(&node.ops, "end", None, &json!({ "roomId": room["roomId"], "reason": "over" })).await;
     for status in [StatusCode::FOUND, StatusCode::UNAUTHORIZED, StatusCode::GONE] {
-        let (post, respond) = timeout(DEADLINE, posts.recv()).await.unwrap().unwrap();
+        let (post, respond) = timeout(DEADLINE, posts.recv()).await.expect("in time").expect("a post");
         seen.push(post);
         respond.send(status).unwrap();
     }
@@ -81,8 +82,9 @@ type Post = (Value, oneshot::Sender<(StatusCode, HeaderMap)>);
 
 /// Starts a node whose posts the test answers. One that it drops is accepted.
 async fn posting_node(backend: &[&str]) -> (Cluster, mpsc::UnboundedReceiver<Post>) {
-    let (listener, (sender, posts)) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), mpsc::unbounded_channel());
-    let url = format!("http://{}/", listener.local_addr().unwrap());
+    let (listener, (sender, posts)) =
+        (TcpListener::bind("127.0.0.1:0").await.expect("a port"), mpsc::unbounded_channel());
+    let url = format!("http://{}/", listener.local_addr().expect("an address"));
     let receive = move |Json(event): Json<Value>| async move {
         let (respond, response) = oneshot::channel();
         let _ = sender.send((event, respond));
@@ -97,15 +99,15 @@ async fn posting_node(backend: &[&str]) -> (Cluster, mpsc::UnboundedReceiver<Pos
 
 /// Joins a new room and leaves at once, which ends it.
 async fn play_match(cluster: &Cluster) -> String {
-    let (mut player, place) = Player::join(&cluster.any().gateway, "relay").await.unwrap();
-    player.call("LeaveRoom", json!({})).await.unwrap();
+    let (mut player, place) = Player::join(&cluster.any().gateway, "relay").await.expect("a seat");
+    player.call("LeaveRoom", json!({})).await.expect("an answer");
     place.room_id
 }
 
 async fn end_of_a_joined_match_is_posted(backend: &[&str]) {
     let (cluster, mut posts) = posting_node(backend).await;
     let room_id = play_match(&cluster).await;
-    let (event, _) = timeout(DEADLINE, posts.recv()).await.unwrap().unwrap();
+    let (event, _) = timeout(DEADLINE, posts.recv()).await.expect("in time").expect("a post");
     assert_eq!((&event["type"], &event["roomId"]), (&json!("room.ended"), &json!(room_id)));
 }
 
@@ -125,11 +127,12 @@ async fn end_of_a_joined_match_is_posted_on_redis() {
 async fn pause_after(headers: &[(&'static str, &str)]) -> Duration {
     let (cluster, mut posts) = posting_node(&["--adapter", "memory"]).await;
     play_match(&cluster).await;
-    let (_, respond) = timeout(DEADLINE, posts.recv()).await.unwrap().unwrap();
-    let headers = headers.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
+    let (_, respond) = timeout(DEADLINE, posts.recv()).await.expect("in time").expect("a post");
+    let headers =
+        headers.iter().map(|(name, value)| (name.parse().expect("a name"), value.parse().expect("a value"))).collect();
     let asked_at = Instant::now();
-    respond.send((StatusCode::TOO_MANY_REQUESTS, headers)).unwrap();
-    timeout(DEADLINE, posts.recv()).await.unwrap().unwrap();
+    respond.send((StatusCode::TOO_MANY_REQUESTS, headers)).expect("the node waits");
+    timeout(DEADLINE, posts.recv()).await.expect("in time").expect("a post");
     asked_at.elapsed()
 }
 

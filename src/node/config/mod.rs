@@ -79,7 +79,6 @@ const HOUR_MS: u64 = 3_600_000;
 
 /// The checked configuration of a node.
 #[derive(Debug, Clone)]
-#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(crate) struct NodeConfig {
     /// The server's name, address, capacity, intervals and timeouts.
     pub(crate) manager: ManagerOptions,

@@ -35,13 +35,12 @@ impl RoomActor {
         let core = self.handle.core();
         over.run_until_cancelled(retry(|| confirm_restored_seats(shared, core))).await;
         drop(saved);
-        match over.run_until_cancelled(wait_for_stop(&mut self.receivers.stop)).await {
+        if let Some(stop) = over.run_until_cancelled(wait_for_stop(&mut self.receivers.stop)).await {
             // Leave the mailbox unhandled, since no further change could be saved.
-            Some(stop) => self.ending.set(stop.into()),
-            None => {
-                self.shared.lost_rooms.forget_last_state(&self.core().room_id);
-                self.timers.resume_after_pause();
-            }
+            self.ending.set(stop.into());
+        } else {
+            self.shared.lost_rooms.forget_last_state(&self.core().room_id);
+            self.timers.resume_after_pause();
         }
     }
 }
