@@ -1,7 +1,10 @@
 //! Tests moving a game's rooms from one backend to another.
 
+use std::{sync::Arc, time::Duration};
+
 use roomraft::{
-    adapter::{CarriedOver, carry_over},
+    adapter::{CarriedOver, DistributedAdapter, MemoryAdapter, MemoryOptions, SnapshotTerms, carry_over},
+    clock::Clock,
     model::{Metadata, RoomState, RoomUpdate},
 };
 use serde_json::{Value, json};
@@ -53,4 +56,22 @@ async fn room_moved_to_another_backend_keeps_its_id_state_and_metadata() {
     let row = record(&new, &room_id).await.expect("it lives");
     assert_eq!((row.metadata, row.is_locked, row.max_players), (metadata, true, 4));
     assert!(record(&old, &room_id).await.is_some_and(|row| row.state == RoomState::Parked), "nothing was taken away");
+}
+
+#[tokio::test(start_paused = true)]
+async fn carried_room_does_not_expire_before_a_server_has_run_it() {
+    let expiring = || -> Arc<dyn DistributedAdapter> {
+        let snapshots = SnapshotTerms { ttl: Duration::from_mins(1), ..SnapshotTerms::default() };
+        Arc::new(MemoryAdapter::new(MemoryOptions { snapshots, clock: Clock::runtime(), ..MemoryOptions::default() }))
+    };
+    let (old, new) = (expiring(), expiring());
+    let source = serving(&old, "s1", seats(4), &Script::saving()).await;
+    let room_id = Guest::new("ann").enter(&source).await.room_id;
+    source.stop(true).await.expect("connected");
+    new.connect().await.expect("memory is always there");
+    carry_over(&*old, &*new).await.expect("both are there");
+
+    tokio::time::sleep(Duration::from_mins(5)).await;
+    assert!(record(&old, &room_id).await.is_none(), "the time has sufficed");
+    assert!(record(&new, &room_id).await.is_some());
 }
