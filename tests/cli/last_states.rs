@@ -9,6 +9,7 @@ use test_support::{
     player::Player,
     process::{Cluster, Node},
     redis::RedisServer,
+    snapshots::until_saved,
     wait::until,
 };
 
@@ -63,4 +64,17 @@ async fn large_room_can_be_imported_after_a_stop_on_raft() {
 async fn large_room_can_be_imported_after_a_stop_on_redis() {
     let redis = RedisServer::start(&[]);
     large_room_can_be_imported_after_a_stop(&["--redis-url", &redis.url()]).await;
+}
+
+#[tokio::test]
+async fn stop_without_a_majority_keeps_the_unsaved_state() {
+    let mut cluster = Cluster::started(2, &[&ARENA[..], &["--snapshot-interval-ms", "86400000"]].concat()).await;
+    let (mut player, place) = Player::join(&cluster.any().gateway, "arena").await.expect("a seat");
+    until_saved(&cluster, &place.room_id, 1, |_| true).await;
+    write(&mut player, "not saved yet").await;
+    let owner = usize::from(cluster.nodes[1].runs(&place.room_id).await.expect("an answer"));
+    cluster.nodes[1 - owner].kill();
+    let (code, files) = stop(&mut cluster.nodes[owner]).await;
+    let [file] = &files[..] else { panic!("{}", cluster.nodes[owner].log()) };
+    assert!(code == Some(1) && fs::read_to_string(file).expect("text").contains("not saved yet"));
 }

@@ -112,7 +112,9 @@ async fn copy(
     let transfer = Transfer { source, target: &*target, carrier_id, bytes_max: options.snapshots.bytes_max };
     let mut report = Report::new(source.rooms.len(), dry_run);
     let copied = transfer.run(saved.boxed(), &mut |room_id, fate| report.add(room_id, fate)).await;
-    copied.map_err(|error| interrupted(&error))?;
+    // It has the copied keys deleted when their time is over.
+    let disconnected = target.disconnect().await;
+    copied.and(disconnected).map_err(|error| interrupted(&error))?;
     reader.await.map_err(unreadable)?.map_err(unreadable)?;
     Ok(report)
 }
@@ -129,8 +131,7 @@ async fn connect(options: &RedisOptions, dry_run: bool) -> Result<Box<dyn Distri
     Ok(target)
 }
 
-/// Warns about room types that no server on Redis serves. A mistyped prefix or database would otherwise go unnoticed
-/// until the rooms expire.
+/// Warns about room types that no server on Redis serves. A mistyped prefix or database would otherwise go unnoticed.
 async fn warn_of_unserved_types(
     target: &dyn DistributedAdapter,
     rooms: &[RoomRegistration],
@@ -141,16 +142,10 @@ async fn warn_of_unserved_types(
         rooms.iter().filter(|room| !servers.iter().any(|server| server.room_types.contains_key(&room.room_type)));
     let types: BTreeSet<_> = unserved.map(|room| room.room_type.defined()).gather();
     let prefix = &options.prefix;
-    let ttl = options.snapshots.ttl;
-    let limit = if ttl.is_zero() {
-        String::new()
-    } else {
-        format!(" for {}, unless they sleep or are single or named", indicatif::HumanDuration(ttl))
-    };
     for room_type in types {
         output::error(&format!(
             "warning: no server on this Redis with the prefix {prefix:?} serves the room type {room_type} yet: its rooms are \
-             kept parked{limit}"
+             kept parked"
         ));
     }
     Ok(())

@@ -38,7 +38,7 @@ use std::{
     any::Any,
     collections::{BTreeMap, BTreeSet},
     pin::{Pin, pin},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -333,6 +333,9 @@ impl RoomActor {
     /// Handles a stop request. If the room is to be parked, first drains the mailbox and waits for background work.
     async fn finish(&mut self, stop: Stop) -> Result<Stop, Ended> {
         if stop == Stop::Park {
+            if self.shared.lost_rooms.is_outage.load(Ordering::Relaxed) {
+                self.note_waiting_state();
+            }
             // Refuse new commands, but handle those that were queued before the stop request.
             self.receivers.mailbox.close();
             while let Some(command) = self.receivers.mailbox.recv().await {

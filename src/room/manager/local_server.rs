@@ -1,7 +1,7 @@
 //! Server state shared by all parts of the manager: backend, lifecycle phase and registration.
 
 use std::{
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::Ordering},
     time::Duration,
 };
 
@@ -231,7 +231,9 @@ impl LocalServer {
         let Some(server) = self.registration() else { return };
         let announced =
             retry_for(self.options.migration_timeout, || self.adapter.update_server(&server, update.clone()));
-        if let Err(error) = self.unless_lease_lost(announced).await {
+        let outcome = self.unless_lease_lost(announced).await;
+        self.shared.lost_rooms.is_outage.store(outcome.is_err(), Ordering::Relaxed);
+        if let Err(error) = outcome {
             tracing::warn!(%error, "the cluster could not be told that this server is draining");
         }
     }

@@ -5,7 +5,7 @@ use std::{
     fs,
     io::{self, Write},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, atomic::AtomicBool},
     time::{Duration, Instant},
 };
 
@@ -52,6 +52,8 @@ pub(crate) struct UnstoredRoom {
 pub(crate) struct LostRooms {
     /// The last saves that the backend has not acknowledged. They outlast their rooms' tasks, which a stop may abort.
     last_states: parking_lot::Mutex<BTreeMap<RoomId, UnstoredRoom>>,
+    /// Set while a drain has not reached the backend, so that its rooms may never get to their last saves.
+    pub(crate) is_outage: AtomicBool,
     folder: Option<Arc<Mutex<Folder>>>,
     /// The last count, if it has found a recent file.
     shown: parking_lot::Mutex<Option<HealthFinding>>,
@@ -62,6 +64,7 @@ impl LostRooms {
         let folder = data_dir.map(|data_dir| Folder { path: data_dir.join("lost-rooms"), used: None });
         Self {
             last_states: parking_lot::Mutex::default(),
+            is_outage: AtomicBool::new(false),
             folder: folder.map(|folder| Arc::new(Mutex::new(folder))),
             shown: parking_lot::Mutex::default(),
         }

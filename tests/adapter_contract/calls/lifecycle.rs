@@ -25,7 +25,7 @@ pub async fn stop_is_done_after_a_dropped_one(setup: &mut Setup) {
                 assert!(manager.rooms().is_empty() && !setup.is_registered(&manager).await, "after {waits} waits");
             };
             tokio::join!(stop(), stop());
-            assert_eq!(setup.saved_bytes(&room).await, graceful.then_some(7));
+            assert_eq!(setup.saved_bytes(&room).await, Some(7), "every stop keeps a room that outlasts its players");
             if has_finished {
                 break;
             }

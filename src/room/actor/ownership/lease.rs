@@ -38,11 +38,18 @@ impl RoomActor {
     }
 
     async fn wait_for_renewal(&mut self) -> Result<(), Ended> {
+        let mut is_noted = false;
         while !self.may_act()? {
-            tokio::select! {
-                () = self.shared.lease.renewed() => {}
-                stop = wait_for_abandon(&mut self.receivers.stop) => return Err(stop.into()),
+            let counts = move |stop: &Stop| matches!(stop, Stop::Abandon(_)) || (*stop == Stop::Park && !is_noted);
+            let stop = tokio::select! {
+                () = self.shared.lease.renewed() => continue,
+                stop = wait_for(&mut self.receivers.stop, counts) => stop,
+            };
+            if stop != Stop::Park {
+                return Err(stop.into());
             }
+            self.note_waiting_state();
+            is_noted = true;
         }
         Ok(())
     }

@@ -1,6 +1,9 @@
 //! Offers the last snapshot of a lost room to a backend that may have lost it too, and keeps what no backend has taken.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use tokio::time::{Instant, timeout};
 
@@ -51,6 +54,18 @@ impl RoomActor {
         };
         // After a timeout, the task goes on.
         let _ = timeout(KEEPING_MAX, spawn(report_unstored(shared, lost, reason))).await;
+    }
+
+    /// Call when a room that is to be parked has to wait for the backend or the lease, which may never return.
+    pub(in crate::room::actor) fn note_waiting_state(&self) {
+        let core = self.core();
+        // A closing room may have the state that a panic has left.
+        if core.has_started()
+            && !core.is_closing.load(Ordering::Acquire)
+            && let Ok(snapshot) = self.next_snapshot()
+        {
+            self.note_last_state(&snapshot);
+        }
     }
 
     /// Call before a room's last save, so that its state can become a file if the save does not succeed.

@@ -173,7 +173,7 @@ impl RoomActor {
     }
 
     /// Calls the room's `save` hook. The version is set because it counts towards the size.
-    fn next_snapshot(&self) -> Result<RawSnapshot, RoomError> {
+    pub(super) fn next_snapshot(&self) -> Result<RawSnapshot, RoomError> {
         let state = self.call_save(|| self.room.roomraft_save_text(Sealed, &self.context))?;
         Ok(RawSnapshot { version: self.context.saves.version() + 1, ..snapshot(self.core(), state)? })
     }
