@@ -42,6 +42,11 @@ async fn large_room_can_be_imported_after_a_stop(backend: &[&str]) {
 
     cluster.nodes[0].set_variable("ROOMRAFT_ROOM_SNAPSHOT_BYTES_MAX", "80000");
     cluster.start().await;
+    until("the problem", async || {
+        let status = cluster.any().status().await?.to_string();
+        if status.contains("lost_rooms") { Ok(()) } else { Err(status) }
+    })
+    .await;
     let import = ["import", file, "--replace", "--secret-file", "secret", "--ops", &cluster.any().ops];
     let imported = run_in(cluster.folder.path(), &import);
     assert_eq!(imported.code, Some(0), "{}", imported.stderr);

@@ -93,7 +93,8 @@ impl DistributedRoomManager {
         local.spawn_until_stopped(clock_check.run());
         local.spawn_until_stopped(keep_declared(Arc::clone(local)));
         local.spawn_until_stopped(retry_old_failures(Arc::clone(local)));
-        if local.adapter.unwrapped_shards().is_some() {
+        // Other backends leave files only when the process stops.
+        if local.adapter.unwrapped_shards().is_some() || local.shared.lost_rooms.had_folder_at_start {
             let shared = Arc::clone(&local.shared);
             local.spawn_until_stopped(async move { shared.lost_rooms.keep_counting().await });
         }
