@@ -113,7 +113,8 @@ async fn single_node_follows_its_own_clock() {
 async fn server_follows_the_clock_of_redis() {
     let (redis, (clock, set_error_ms)) = (RedisServer::start(&[]), Clock::system().shifted());
     set_error_ms(-40 * DAY_MS);
-    let server = start(Arc::new(RedisAdapter::new(RedisOptions { clock, ..RedisOptions::new([redis.url()]) }))).await;
+    let adapter = RedisAdapter::new(RedisOptions { clock, ..RedisOptions::new([redis.url()]) }).accept_no_aof(true);
+    let server = start(Arc::new(adapter)).await;
     assert_timers_are_right(&server, 0).await;
     set_error_ms(40 * DAY_MS);
     assert_timers_are_right(&server, 1).await;
