@@ -122,7 +122,7 @@ impl Side {
         let Some(record) = record else {
             if step == Step::Start {
                 // Skips the pause after a loss.
-                self.redis.cli(&["del", "dist:{servers}:recovering"]);
+                self.redis.cli(&["zrem", "dist:{servers}:expiries", "recovering"]);
                 runs.push(Run { record: self.host.create(number).await.unwrap(), origin: None, last: None });
             }
             return;
