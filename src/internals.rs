@@ -45,14 +45,14 @@ pub fn internal_registry(adapter: &dyn crate::adapter::DistributedAdapter) -> Op
 }
 
 /// Returns how many rooms have lost their last changes in the stop. A node exits with 1 unless it is 0.
-pub fn unsaved_rooms(manager: &crate::room::DistributedRoomManager) -> usize {
+pub fn unsaved_rooms(manager: &crate::manager::DistributedRoomManager) -> usize {
     manager.unsaved_rooms()
 }
 
 /// Returns the state that `roomraft export` would write.
 #[cfg(feature = "gateway")]
 pub async fn exported_state(
-    manager: &crate::room::DistributedRoomManager,
+    manager: &crate::manager::DistributedRoomManager,
     room_id: &crate::model::RoomId,
 ) -> crate::adapter::AdapterResult<serde_json::Value> {
     Ok(manager.export_room(room_id, false).await?.saved.value)

@@ -14,10 +14,11 @@ pub use crate::server::Server;
 pub use crate::{
     adapter::{DistributedAdapter, MemoryAdapter},
     game::{Room, hundredths, tenths},
+    manager::{DistributedRoomManager, ManagerOptions},
     model::{Metadata, PlayerId, RoomId, RoomType, ServerId},
     room::{
-        AdmissionError, Applicant, DistributedRoomManager, ManagerOptions, Player, RelayRoom, RequestError, RoomConfig,
-        RoomContext, RoomError, RoomRequest, SaveConfig, ServiceError, ServiceRequest,
+        AdmissionError, Applicant, Player, RelayRoom, RequestError, RoomConfig, RoomContext, RoomError, RoomRequest,
+        SaveConfig, ServiceError, ServiceRequest,
     },
 };
 #[cfg(feature = "raft")]

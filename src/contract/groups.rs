@@ -7,10 +7,11 @@ use serde_json::Value;
 
 use super::cluster::Cluster;
 use crate::{
+    manager::{DistributedRoomManager, ManagerOptions},
     model::{Metadata, PlayerId, RoomId, RoomType, SeatId},
     room::{
-        Connection, DistributedRoomManager, GroupRequest, GroupSeats, JoinError, JoinOutcome, JoinRequest, JoinTarget,
-        JoinedRoom, ManagerOptions, RelayRoom, RoomConfig, SendQueue,
+        Connection, GroupRequest, GroupSeats, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom, RelayRoom,
+        RoomConfig, SendQueue,
     },
 };
 

@@ -10,9 +10,9 @@ use super::{
 };
 use crate::{
     adapter::{Consistency, EventFilter},
+    manager::{DistributedRoomManager, ManagerOptions},
     model::{EventKind, EventPayload, Metadata, RoomState, ServerStatus, ServerUpdate},
     registry::Rejection,
-    room::{DistributedRoomManager, ManagerOptions},
 };
 
 pub(super) async fn a_server_is_seen_on_every_handle_until_it_is_unregistered(cluster: &Cluster) {

@@ -13,12 +13,13 @@ use serde_json::json;
 
 use crate::{
     adapter::{AdapterResult, Freshness},
+    manager::{DistributedRoomManager, ServerChange},
     model::{
         EventKind, Metadata, Place, ServerId, ServerRegistration, ServerStatus, encoding::server_keys::PUBLIC_ADDRESS,
     },
     protocol::message,
     relay::RelayHost,
-    room::{Connection, ConnectionId, DistributedRoomManager, Outgoing, ServerChange},
+    room::{Connection, ConnectionId, Outgoing},
     util::gather::Gather,
 };
 

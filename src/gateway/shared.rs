@@ -26,10 +26,11 @@ use super::{
     socket::state::ConnectionState,
 };
 use crate::{
+    manager::DistributedRoomManager,
     matchmaking::Queues,
     protocol::ErrorCode,
     relay::Relay,
-    room::{Connection, ConnectionId, DistributedRoomManager},
+    room::{Connection, ConnectionId},
 };
 
 /// Maximum number of disconnects processed concurrently.

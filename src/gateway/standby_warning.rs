@@ -2,7 +2,7 @@
 
 use crate::{
     adapter::Freshness,
-    room::{DistributedRoomManager, ServerChange},
+    manager::{DistributedRoomManager, ServerChange},
 };
 
 /// Waits until a second server is online, then warns once that this server has no standby.

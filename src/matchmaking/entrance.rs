@@ -14,8 +14,9 @@ use tokio::time::Instant;
 
 use super::{Entrant, InvalidQueue, Party, Presence, Queue, Queues, TicketGuard};
 use crate::{
+    manager::DistributedRoomManager,
     model::{Metadata, PlayerId, RoundTrips},
-    room::{Connection, DistributedRoomManager},
+    room::Connection,
 };
 
 const NAME: &str = "simulated";

@@ -8,9 +8,10 @@ use serde_json::Value;
 
 use super::{Matcher, SkillMatcher, Teams, team_size::TeamSize};
 use crate::{
+    manager::DistributedRoomManager,
     model::{Metadata, Place, PlayerId, RoomId, RoomType, RoundTrips},
     protocol::check_stored_size,
-    room::{AdmissionError, DistributedRoomManager},
+    room::AdmissionError,
 };
 
 /// Maximum number of players in a match. All player ids must fit into the room's options.

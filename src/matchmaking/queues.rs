@@ -8,8 +8,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::{InvalidQueue, Queue, QueueClient, deposit::Charge, owner, queue::DefinedQueue, queue_room::QueueRoom};
 use crate::{
+    manager::DistributedRoomManager,
     model::{RoomId, RoomType},
-    room::{DistributedRoomManager, RoomConfig},
+    room::RoomConfig,
     util::task::boxed,
 };
 

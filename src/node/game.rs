@@ -16,8 +16,9 @@ use super::{
 };
 use crate::{
     game::Room,
+    manager::DistributedRoomManager,
     matchmaking::Queue,
-    room::{DistributedRoomManager, ServiceError, ServiceRequest},
+    room::{ServiceError, ServiceRequest},
     server::{ServerBuilder, players_runtime},
     util::{crash_point, threads},
 };

@@ -8,9 +8,10 @@ use serde_json::{Value, json};
 use super::config::{BuiltIn, RoomSpec};
 use crate::{
     game::definition::Admit,
+    manager::WeakManager,
     matchmaking::{Entrant, Queue},
     model::{MATCH_LABEL, Metadata, PlayerId, RoomId, RoomType},
-    room::{ADMISSION_TIMEOUT, AdmissionCheck, AdmissionError, Applicant, RequestError, WeakManager},
+    room::{ADMISSION_TIMEOUT, AdmissionCheck, AdmissionError, Applicant, RequestError},
     script::Hook,
     server::Server,
     util::log_limit::log_limited,

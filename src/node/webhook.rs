@@ -20,9 +20,10 @@ use ureq::{
 use super::{config::WebhookConfig, key_download::tls_config, key_proxy::proxy_for};
 use crate::{
     clock::Clock,
+    manager::DistributedRoomManager,
     protocol::lenient,
     room::{
-        DistributedRoomManager, InvalidRoomType, ServiceError, ServiceRequest,
+        InvalidRoomType, ServiceError, ServiceRequest,
         requests::durable::{Envelope, Response, TO_WEBHOOK},
     },
     util::{log_limit::log_limited, threads},

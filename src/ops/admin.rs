@@ -24,8 +24,9 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, Consistency},
+    manager::{ImportOptions, OrderError, RoomOrder},
     model::{PlayerId, RoomFile, RoomId, RoomType, ServerId, ServerStatus},
-    room::{DrainReport, ImportOptions, OrderError, RoomOrder},
+    room::DrainReport,
     util::task::spawn_detached,
 };
 

@@ -55,7 +55,7 @@ use self::{
     journal::Journal,
     route_names::{ROUTES, names},
 };
-use crate::room::{DistributedRoomManager, DrainReport};
+use crate::{manager::DistributedRoomManager, room::DrainReport};
 
 /// Timeout for handling a `GET` and for reading a request body. Actions under `/admin/` have no timeout.
 const ANSWER_TIME: Duration = Duration::from_secs(10);

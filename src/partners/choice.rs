@@ -8,8 +8,8 @@ use sha2::{Digest, Sha256};
 
 use super::Attribute;
 use crate::{
+    manager::DistributedRoomManager,
     model::{Epoch, Metadata, Place, ServerEpoch, ServerRegistration},
-    room::DistributedRoomManager,
 };
 
 /// How many partners a server has.

@@ -5,8 +5,8 @@ use tokio::time::Instant;
 use super::{Attribute, Partners, choice::Member};
 use crate::{
     adapter::{AdapterResult, Freshness},
+    manager::{ServerChange, ServerChanges},
     model::{DistributedEvent, EventKind, EventPayload, ServerRegistration},
-    room::{ServerChange, ServerChanges},
     util::task::spawn,
 };
 

@@ -54,11 +54,11 @@ pub use witness::Tcp;
 pub use witness::{Listener, Socket};
 
 use crate::{
+    manager::DistributedRoomManager,
     model::ServerRegistration,
     quic::{Endpoint, Hello, Peer, StreamHandler},
-    room::{DistributedRoomManager, faults::crash_markers::table::StreamVersion},
-    util::words::CopyFormat,
-    util::{boxed::boxed, task::spawn},
+    room::faults::crash_markers::table::StreamVersion,
+    util::{boxed::boxed, task::spawn, words::CopyFormat},
 };
 
 /// This server's side of all partnerships. Cheap to clone.

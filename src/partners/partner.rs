@@ -8,9 +8,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Attribute, Kind, choice::Member, stream};
 use crate::{
+    manager::DistributedRoomManager,
     model::ServerEpoch,
     quic::{Endpoint, Peer, QuicError},
-    room::DistributedRoomManager,
 };
 
 /// Time between two checks that the connection is open.

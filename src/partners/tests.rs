@@ -7,9 +7,9 @@ use tokio::time::timeout;
 use super::{Attribute, Partner, Partners};
 use crate::{
     adapter::{DistributedAdapter, MemoryAdapter},
+    manager::{DistributedRoomManager, ManagerOptions},
     model::{Metadata, NewServer, NodeId, ServerId},
     quic::{ClusterSecret, ClusterSecurity, Endpoint, Identity, StreamHandler},
-    room::{DistributedRoomManager, ManagerOptions},
 };
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(30);

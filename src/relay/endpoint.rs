@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     adapter::{DistributedAdapter, EventItem, Freshness},
+    manager::DistributedRoomManager,
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, Metadata, NodeId, RoomId, ServerEpoch, ServerId,
         ServerRegistration, encoding::server_keys::RELAY,
@@ -31,7 +32,7 @@ use crate::{
     partners::{self, Partners},
     platform::machine_name,
     quic::{ClusterSecurity, Endpoint, EndpointError, Identity, LinkLimits, Peer},
-    room::{Attempt, Connection, DistributedRoomManager, Entered, JoinError, JoinOutcome, Redirect, Setback},
+    room::{Attempt, Connection, Entered, JoinError, JoinOutcome, Redirect, Setback},
     util::task::{boxed, spawn},
 };
 

@@ -19,13 +19,14 @@ use super::{
     gateway_queue::{GatewayQueue, PlayerQueue},
 };
 use crate::{
+    manager::DistributedRoomManager,
     model::{KeptLogin, RoomId, ServerId},
     partners::{Kind, Partners},
     protocol::{CallId, PlayerInput},
     quic::{Hello, QuicError, StreamHandler, read_message},
     room::{
-        Arrival, Connection, DisconnectCause, DistributedRoomManager, Entered, EntryRequest, Join, JoinError,
-        JoinRequest, JoinTarget, NoGateway, PlayerMessage, Responder, SeatEnd, Session, SharedQueue, joined_response,
+        Arrival, Connection, DisconnectCause, Entered, EntryRequest, Join, JoinError, JoinRequest, JoinTarget,
+        NoGateway, PlayerMessage, Responder, SeatEnd, Session, SharedQueue, joined_response,
     },
     util::{boxed::boxed, task::spawn},
 };

@@ -15,7 +15,7 @@ use crate::model::{KeptLogin, Login, Metadata, PlayerId, RoomId, SeatId};
 /// Shorter than the 10 s for which clients wait for a join.
 pub(crate) const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of checks that run at once on a server.
-pub(super) const ADMISSIONS_MAX: usize = 1_024;
+pub(crate) const ADMISSIONS_MAX: usize = 1_024;
 
 pub(crate) type AdmissionCheck = BoxFuture<'static, Result<Value, AdmissionError>>;
 

@@ -196,7 +196,7 @@ impl RoomConfig {
 }
 
 /// Checks that a room's metadata is within the registry's limits and can be parsed by every recipient.
-pub(super) fn check_metadata(metadata: &Metadata) -> Result<(), String> {
+pub(crate) fn check_metadata(metadata: &Metadata) -> Result<(), String> {
     limits::metadata("the metadata", metadata).map_err(|rejection| rejection.to_string())?;
     // Wrap the metadata in four arrays, to match its nesting depth in the response to `ListRooms`.
     let listed = serde_json::to_vec(&[[[[metadata]]]]).map_err(|error| error.to_string())?;

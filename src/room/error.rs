@@ -101,7 +101,7 @@ pub enum JoinError {
     },
 }
 
-pub(super) fn session_over() -> JoinError {
+pub(crate) fn session_over() -> JoinError {
     JoinError::NotFound("the session is unknown or over: join again".to_owned())
 }
 

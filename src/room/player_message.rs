@@ -19,7 +19,7 @@ pub(crate) struct PlayerMessage {
     /// Whether it was sent to a server that has been lost since.
     pub(crate) may_be_handled: bool,
     /// The connection that the message has come by.
-    pub(super) connection: Option<ConnectionId>,
+    pub(crate) connection: Option<ConnectionId>,
     /// Counts the message against the sender's memory limit until the room has handled the message. `None` if the
     /// sender has no limit.
     pub(crate) memory: Option<OwnedSemaphorePermit>,
@@ -84,7 +84,7 @@ pub(super) struct Unhandled {
 }
 
 impl Unhandled {
-    pub(super) fn new(connection: Connection) -> Arc<Self> {
+    pub(crate) fn new(connection: Connection) -> Arc<Self> {
         Arc::new(Self { connection, kept: Mutex::default() })
     }
 
@@ -94,18 +94,18 @@ impl Unhandled {
         !self.connection.is_closed() || !self.is_empty()
     }
 
-    pub(super) fn keep(&self, message: PlayerMessage) {
+    pub(crate) fn keep(&self, message: PlayerMessage) {
         // Do not store a relayed player's message: the gateway keeps the message until it is acknowledged.
         if self.connection.has_own_queue() {
             self.kept.lock().push(message);
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.kept.lock().is_empty()
     }
 
-    pub(super) fn take(&self) -> Vec<PlayerMessage> {
+    pub(crate) fn take(&self) -> Vec<PlayerMessage> {
         std::mem::take(&mut self.kept.lock())
     }
 }

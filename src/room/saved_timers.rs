@@ -42,7 +42,7 @@ struct Timer {
 /// A timer's schedule: a delay, a period or a wall-clock time, each in milliseconds.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     After(u64),
     Every(u64),
     At(u64),
@@ -56,7 +56,7 @@ pub(super) struct Now {
 }
 
 impl Now {
-    pub(super) fn of(clock: &Clock) -> Self {
+    pub(crate) fn of(clock: &Clock) -> Self {
         Self { wall_ms: clock.wall_ms(), boot_ms: millis(clock.boot()) }
     }
 }
@@ -105,7 +105,7 @@ impl SavedTimers {
         Ok(())
     }
 
-    pub(super) fn cancel(&mut self, name: &str) -> bool {
+    pub(crate) fn cancel(&mut self, name: &str) -> bool {
         let place = self.timers.iter().position(|timer| timer.name == name);
         self.has_changed |= place.is_some();
         place.map(|place| self.timers.remove(place)).is_some()

@@ -17,17 +17,17 @@ const PING_AFTER: Duration = Duration::from_millis(3500);
 pub(super) struct SilenceTimers(Mutex<Vec<(String, BoxFuture<'static, PlayerId>)>>);
 
 impl SilenceTimers {
-    pub(super) fn set(&mut self, name: &str, player: Player, after: Duration) {
+    pub(crate) fn set(&mut self, name: &str, player: Player, after: Duration) {
         self.cancel(name);
         self.0.get_mut().push((name.to_owned(), Box::pin(until_silent(player, after))));
     }
 
-    pub(super) fn cancel(&mut self, name: &str) -> bool {
+    pub(crate) fn cancel(&mut self, name: &str) -> bool {
         self.0.get_mut().extract_if(.., |(known, _)| known == name).count() > 0
     }
 
     /// Returns the name and the player of the next timer that fires. Cancel safe.
-    pub(super) async fn next(&mut self) -> (String, PlayerId) {
+    pub(crate) async fn next(&mut self) -> (String, PlayerId) {
         let timers = self.0.get_mut();
         poll_fn(|context| {
             for place in 0..timers.len() {

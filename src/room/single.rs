@@ -12,7 +12,7 @@ use crate::{
 
 /// Returns a single room's record, registering the room if needed. Returns `None` if no server defines its type.
 /// `freshness` applies to the server list used for that check.
-pub(super) async fn ensure(
+pub(crate) async fn ensure(
     adapter: &dyn DistributedAdapter,
     name: &RoomId,
     room_type: Option<RoomType>,
@@ -31,7 +31,7 @@ pub(super) async fn ensure(
 }
 
 /// Registers the room on the least loaded server, unless another caller registers it first.
-pub(super) async fn register(
+pub(crate) async fn register(
     adapter: &dyn DistributedAdapter,
     servers: &[ServerRegistration],
     name: &RoomId,
@@ -54,7 +54,7 @@ pub(super) async fn register(
 }
 
 /// The servers that can run a room of this type, each with its settings. The least loaded comes first.
-pub(super) fn candidates<'s>(
+pub(crate) fn candidates<'s>(
     servers: &'s [ServerRegistration],
     room_type: &RoomType,
 ) -> Vec<(&'s ServerRegistration, &'s RoomTypeSpec)> {

@@ -32,7 +32,7 @@ pub(crate) struct Progress {
     /// The game's call of `wait_for`.
     pub(crate) origin: &'static Location<'static>,
     /// The input whose hook has started the work.
-    pub(super) cause: Option<Cause>,
+    pub(crate) cause: Option<Cause>,
     /// How far the work has come, for the log; `None` once it is finished.
     stage: Option<&'static str>,
     tracked: Option<TaskTrackerToken>,
@@ -42,16 +42,16 @@ pub(crate) struct Progress {
 #[derive(Debug, Default)]
 pub(crate) struct ServerWork {
     tracker: TaskTracker,
-    pub(super) cancel: CancellationToken,
+    pub(crate) cancel: CancellationToken,
 }
 
 impl Progress {
     #[track_caller]
-    pub(super) fn new(room_id: RoomId, cause: Option<Cause>) -> Self {
+    pub(crate) fn new(room_id: RoomId, cause: Option<Cause>) -> Self {
         Self { room_id, origin: Location::caller(), cause, stage: Some("not started"), tracked: None }
     }
 
-    pub(super) fn start(&mut self, server: &ServerWork) {
+    pub(crate) fn start(&mut self, server: &ServerWork) {
         self.stage = Some("running");
         self.tracked = Some(server.tracker.token());
     }
@@ -81,7 +81,7 @@ impl ServerWork {
     }
 
     /// Waits for all work, and cancels what is left after `patience`.
-    pub(super) async fn finish(&self, patience: Duration) {
+    pub(crate) async fn finish(&self, patience: Duration) {
         self.tracker.close();
         let _ = timeout(patience, self.tracker.wait()).await;
         self.cancel.cancel();

@@ -18,9 +18,9 @@ use crate::{
     gateway::{
         Authenticator, BoundGateway, ConnectionInfo, DuplicateJoinPolicy, Gateway, GatewayConfig, Hooks, NoLogin,
     },
+    manager::{DistributedRoomManager, ManagerOptions, OverloadPolicy},
     ops::{OpsListener, install_metrics},
     relay::{Relay, RelayOptions},
-    room::{DistributedRoomManager, ManagerOptions, OverloadPolicy},
 };
 
 /// The default port for players.

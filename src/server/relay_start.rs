@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use super::{ServerError, relay_address::RouteToRedis};
-use crate::{relay::Relay, room::DistributedRoomManager};
+use crate::{manager::DistributedRoomManager, relay::Relay};
 
 pub(super) struct RelayStart {
     pub(super) listen: SocketAddr,

@@ -9,9 +9,9 @@ use super::Parts;
 use crate::{
     gateway::Readiness,
     health::ProblemKind,
+    manager::DistributedRoomManager,
     ops::{ClusterStatus, NodeView},
     relay::Relay,
-    room::DistributedRoomManager,
     util::boxed::boxed,
 };
 

@@ -1,4 +1,4 @@
-//! Checks the code map in `architecture.md`: every top-level module is listed and depends only on lower rows. Also checks
+//! Checks the code map in `src/README.md`: every top-level module is listed and depends only on lower rows. Also checks
 //! that files have no import cycles.
 
 use std::{
@@ -9,12 +9,11 @@ use std::{
 
 use proc_macro2::{Ident, TokenStream, TokenTree};
 
-const ARCHITECTURE: &str = include_str!("../../.github/ARCHITECTURE.md");
+const MAP: &str = include_str!("../../src/README.md");
 
-/// Returns the module names in each row of the code map in `architecture.md`, top row first.
+/// Returns the module names in each row of the code map in `src/README.md`, top row first.
 fn rows() -> Vec<Vec<&'static str>> {
-    let map =
-        ARCHITECTURE.split("# Code map").nth(1).and_then(|rest| rest.split("```").nth(1)).expect("a map in a fence");
+    let map = MAP.split("# Code map").nth(1).and_then(|rest| rest.split("```").nth(1)).expect("a map in a fence");
     let names = |line: &'static str| line.split_once('|').map(|(names, _)| names);
     map.lines().filter_map(names).map(|names| names.split_whitespace().collect()).collect()
 }
@@ -93,14 +92,15 @@ fn modules_depend_only_on_lower_layers() {
     for (module, file) in modules() {
         let Some(top) = module.first().filter(|_| module != ["adapter", "former_paths"]) else { continue };
         let Some(own) = row_of(top) else {
-            wrong
-                .push(format!("`{top}` is not in the code map of architecture.md: add it to the row where it belongs"));
+            wrong.push(format!("`{top}` is not in the code map of src/README.md: add it to the row where it belongs"));
             continue;
         };
         for used in used_paths(&module, &file, true).iter().filter_map(|path| path.first()) {
-            if used != top && row_of(used).is_some_and(|row| row <= own) {
+            // The manager's public names are in `room`.
+            let is_export = module == ["room"] && used == "manager";
+            if used != top && !is_export && row_of(used).is_some_and(|row| row <= own) {
                 wrong.push(format!(
-                    "{} uses `{used}`, which is not below `{top}` in the code map of architecture.md: move what it needs \
+                    "{} uses `{used}`, which is not below `{top}` in the code map of src/README.md: move what it needs \
                      to `{top}` or below, or have the caller pass it in",
                     file.display()
                 ));
@@ -176,6 +176,7 @@ fn files_have_no_import_cycles() {
         paths.retain(|path| path.last().is_none_or(|name| !adds_methods(&text, name)));
         // These types are recursive: a player sends effects, and the work in an effect names the player that caused it.
         paths.retain(|path| module != &["room", "work"] || path != &["room", "faults", "blame", "Cause"]);
+        paths.retain(|path| module != &["room"] || path[0] != "manager");
         let used = paths.iter().filter_map(file_of).map(|(used, _)| used);
         imports.insert(module, used.filter(|used| !module.starts_with(used) && !used.starts_with(module)).collect());
     }

@@ -17,7 +17,7 @@ const EXEMPT: &[&str] = &[
     "gateway/login/key",
     // These write to players, to the callers of commands, or into the reference.
     "client",
-    "room/manager/room_files",
+    "manager/room_files",
     "gateway/accept/mod.rs",
     "ops/metric_names.rs",
     "ops/route_names.rs",

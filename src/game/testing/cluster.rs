@@ -11,8 +11,9 @@ use crate::{
     adapter::{DistributedAdapter, MemoryAdapter, MemoryOptions},
     clock::Clock,
     game::{Room, TestGame, TestPlayer},
+    manager::{DistributedRoomManager, ManagerOptions},
     model::{Metadata, RoomId, RoomType},
-    room::{DistributedRoomManager, JoinError, JoinTarget, ManagerOptions},
+    room::{JoinError, JoinTarget},
     util::threads::do_everything_here,
 };
 

@@ -6,8 +6,9 @@ use serde::Serialize;
 
 use crate::{
     game::{Room, define, define_kind},
+    manager::DistributedRoomManager,
     model::RoomKind,
-    room::{DistributedRoomManager, InvalidRoomType, ServiceError, ServiceRequest, services::Handler},
+    room::{InvalidRoomType, ServiceError, ServiceRequest, services::Handler},
 };
 
 type Define = fn(&DistributedRoomManager, &str) -> Result<(), InvalidRoomType>;

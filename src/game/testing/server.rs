@@ -5,7 +5,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use crate::{adapter::MemoryAdapter, room::DistributedRoomManager};
+use crate::{adapter::MemoryAdapter, manager::DistributedRoomManager};
 
 pub(in crate::game) type Servers = Arc<Mutex<Vec<Server>>>;
 

@@ -4,9 +4,9 @@ use serde::Serialize;
 
 use crate::{
     adapter::AdapterResult,
+    manager::DistributedRoomManager,
     model::RoomQuery,
     protocol::{ListRoomsInput, MESSAGE_BYTES_MAX, RoomInfo, json_bytes},
-    room::DistributedRoomManager,
 };
 
 /// The maximum number of rooms in one response.

@@ -6,9 +6,9 @@ use tokio::time::timeout;
 
 use crate::{
     adapter::{AdapterResult, Consistency},
+    manager::DistributedRoomManager,
     model::{PlayerId, RoomId, RoomRegistration},
     protocol::{PlayerInfo, RefusalReason, RoomInfo},
-    room::DistributedRoomManager,
 };
 
 /// Timeout for reading a room's up-to-date record, which needs a quorum. On timeout, the local copy is used.

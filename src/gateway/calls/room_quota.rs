@@ -27,9 +27,10 @@ use tokio::{
 use super::last_places::Places;
 use crate::{
     adapter::{AdapterResult, Consistency, Freshness},
+    manager::DistributedRoomManager,
     matchmaking::Deposit,
     model::{RoomId, RoomRegistration, RoomState},
-    room::{DistributedRoomManager, RoomBudget},
+    room::RoomBudget,
     util::{customer_address::customer_address, log_limit::log_limited, task::join_all},
 };
 

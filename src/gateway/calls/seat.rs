@@ -7,8 +7,9 @@ use tokio::time::timeout;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::{
+    manager::DistributedRoomManager,
     relay::RelayHost,
-    room::{Arrival, DistributedRoomManager, Forwarded, JoinedRoom, PlayerMessage, SeatEnd, Session},
+    room::{Arrival, Forwarded, JoinedRoom, PlayerMessage, SeatEnd, Session},
     util::task::spawn,
 };
 

@@ -17,8 +17,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::list::{ROOMS_MAX, Version, stale_message};
 use crate::{
+    manager::DistributedRoomManager,
     model::{RoomQuery, RoomType},
-    room::{Connection, DistributedRoomManager},
+    room::Connection,
     util::{customer_address::customer_address, task::spawn},
 };
 

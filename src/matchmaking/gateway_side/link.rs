@@ -11,9 +11,9 @@ use tokio::{
 use super::{QueueClient, reports::Reports};
 use crate::{
     adapter::{AdapterResult, EventFilter, EventItem},
+    manager::StartedMatch,
     matchmaking::wire::{BATCH, Batch, HEARTBEAT, Order, Reply, Update, VERSION, in_messages, reply_kind},
     model::{EventPayload, RoomId, SeatId},
-    room::StartedMatch,
     util::{log_limit::log_limited, task::spawn},
 };
 

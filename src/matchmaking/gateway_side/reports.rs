@@ -5,12 +5,13 @@ use std::{collections::HashMap, time::Duration};
 use tokio::time::Instant;
 
 use crate::{
+    manager::StartedMatch,
     matchmaking::{
         Queue, Teams,
         wire::{MatchLabel, MatchReport, Update},
     },
     model::{MATCH_LABEL, RoomId, SeatId},
-    room::{Player, RoomHandle, StartedMatch},
+    room::{Player, RoomHandle},
 };
 
 /// The reason given to players when a match ends for lack of players. Clients depend on this exact text.

@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::waiting::Waiting;
 use crate::{
+    manager::NewMatch,
     matchmaking::{
         Party, Ticket,
         queue::DefinedQueue,
@@ -11,7 +12,7 @@ use crate::{
         wire::{MatchLabel, TicketId, member_key},
     },
     model::{Place, PlayerId, Preferences, RoomId, RoomRegistration, SeatId, ServerId},
-    room::{JoinError, NewMatch},
+    room::JoinError,
 };
 
 /// A match that the matcher has found.

@@ -16,7 +16,7 @@
 //! | a server's release, features, load and addresses | keys of its metadata | `server_keys` |
 //! | a snapshot has timers, or needs its script's notes | `readableBy` is `u32::MAX` | `game::saved` |
 //! | the logins of a snapshot | an extra field of its JSON | `adapter::decode_with_logins` |
-//! | a player is banned | a lock | `room::manager::operators` |
+//! | a player is banned | a lock | `manager::operators` |
 //! | a Redis client is newer than format 5 | a timestamp that ends in `.0` | `servers.lua` |
 //!
 //! Each of the last four is written and read by that one module only.

@@ -10,8 +10,9 @@ use crate::{
     bounds::{HEARTBEAT_INTERVAL, MIGRATION_TIMEOUT, SNAPSHOT_INTERVAL},
     clock::millis,
     gateway::GatewayConfig,
+    manager::{ManagerOptions, OverloadPolicy, is_host},
     model::{Coordinates, Place, ServerId},
-    room::{FLUSH_INTERVAL_LIMIT, ManagerOptions, OverloadPolicy, is_host},
+    room::FLUSH_INTERVAL_LIMIT,
     routing::LoadBalancedRouter,
 };
 

@@ -65,13 +65,13 @@ use crate::{
     adapter::MemoryOptions,
     bounds::{MEMORY_SERVER_TTL, PING_INTERVAL, TTL_CHECK_INTERVAL},
     gateway::{GatewayConfig, GatewayTls},
+    manager::{ManagerOptions, OverloadPolicy},
     model::{RoomType, ServerId},
     quic::{ClusterSecret, ClusterSecurity},
     raft::{FixedTimeouts, RaftConfig, RaftTiming, SnapshotLimits},
     redis::RedisOptions,
     registry::Format,
     relay::RelayOptions,
-    room::{ManagerOptions, OverloadPolicy},
     util::changing_files::ChangingFiles,
 };
 

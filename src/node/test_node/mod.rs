@@ -32,8 +32,9 @@ use crate::{
     adapter::{MemoryAdapter, MemoryOptions},
     clock::Clock,
     gateway::{InProcess, User},
+    manager::{DistributedRoomManager, ImportOptions},
     model::{PlayerId, RoomFile, RoomId},
-    room::{DistributedRoomManager, ImportOptions, Outgoing},
+    room::Outgoing,
     server::Server,
     util::{task::spawn, test_mode, threads::do_everything_here},
 };

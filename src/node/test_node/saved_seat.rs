@@ -4,8 +4,9 @@ use std::error::Error;
 
 use crate::{
     adapter::Consistency,
+    manager::DistributedRoomManager,
     model::{PlayerId, RoomId, RoomUpdate, SeatConfirmation, SeatRequest, SeatTarget},
-    room::{DistributedRoomManager, SessionToken},
+    room::SessionToken,
 };
 
 /// Registers the seat that the room keeps for this player, and returns its token. A file has neither.

@@ -7,9 +7,10 @@ use serde_json::{Value, json, value::RawValue};
 
 use super::pipe::{Input, write};
 use crate::{
+    manager::DistributedRoomManager,
     node::webhook::{SERVICE, answer, event},
     room::{
-        DistributedRoomManager, InvalidRoomType, ServiceError, ServiceRequest,
+        InvalidRoomType, ServiceError, ServiceRequest,
         requests::durable::{Envelope, TO_WEBHOOK},
     },
 };

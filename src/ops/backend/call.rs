@@ -14,12 +14,12 @@ use tokio::time::timeout;
 
 use super::reply::Reply;
 use crate::{
+    manager::{Begun, CallKey, Seed},
     ops::{
         ANSWER_TIME, OpsState,
         token::{authorize, authorize_operator},
     },
     protocol::lenient,
-    room::{Begun, CallKey, Seed},
     util::{crash_point::crash_point, ignored_fields::ignored_fields, key_order::KeyOrder},
 };
 

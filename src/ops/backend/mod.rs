@@ -16,8 +16,9 @@ use self::{call::Call, reply::Reply};
 use super::rooms::find_id;
 use crate::{
     adapter::Consistency,
+    manager::GroupPlan,
     model::{Metadata, Preferences, Public, RoomId, RoomRegistration, RoomType},
-    room::{GroupPlan, GroupRequest, GroupSeats, JoinError},
+    room::{GroupRequest, GroupSeats, JoinError},
     util::{log_limit::log_limited, task::spawn_detached},
 };
 

@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 
 use crate::{
     adapter::AdapterError,
-    room::{JoinError, KeyError, RequestError},
+    manager::KeyError,
+    room::{JoinError, RequestError},
 };
 
 #[derive(Serialize, Deserialize)]

@@ -29,10 +29,10 @@ use super::{
 use crate::{
     adapter::WITNESSES,
     health::{HealthProblem, ProblemKind},
+    manager::DistributedRoomManager,
     model::ServerEpoch,
     partners::{Kind, Partner, Partners, stream},
     quic::QuicError,
-    room::DistributedRoomManager,
     util::{backoff::Backoff, log_limit::log_limited, task::spawn},
 };
 

@@ -45,7 +45,7 @@ use crate::{
 /// How long a connected player has to prove that it has read `$left`.
 pub(crate) const PROOF_MAX: Duration = Duration::from_secs(1);
 /// How long a reconnect waits for an ending that may still come.
-pub(in crate::room) const WAIT_MAX: Duration = Duration::from_millis(ENDING_MARK_MS);
+pub(crate) const WAIT_MAX: Duration = Duration::from_millis(ENDING_MARK_MS);
 /// How long an ending is kept, unless the room's grace period is longer.
 const KEPT: Duration = Duration::from_mins(10);
 /// How long a write is repeated while the registry is unavailable. Clients try to return for as long.
@@ -74,22 +74,22 @@ pub(crate) enum Received {
 /// The endings of players who are removed together, and share a state.
 #[derive(Debug)]
 pub(in crate::room) struct Endings {
-    pub(in crate::room) state: LastView,
-    pub(in crate::room) players: Vec<PlayerEnding>,
+    pub(crate) state: LastView,
+    pub(crate) players: Vec<PlayerEnding>,
     /// Makes reconnects to the room wait.
     _pending: TaskTrackerToken,
 }
 
 #[derive(Debug)]
 pub(in crate::room) struct PlayerEnding {
-    pub(in crate::room) player_id: PlayerId,
-    pub(in crate::room) seat_id: SeatId,
-    pub(in crate::room) token: TokenHash,
-    pub(in crate::room) connection: Option<Connection>,
+    pub(crate) player_id: PlayerId,
+    pub(crate) seat_id: SeatId,
+    pub(crate) token: TokenHash,
+    pub(crate) connection: Option<Connection>,
     /// `None` if the player gets no state either.
-    pub(in crate::room) own: Option<LastView>,
-    pub(in crate::room) recent: Option<Outgoing>,
-    pub(in crate::room) left: Outgoing,
+    pub(crate) own: Option<LastView>,
+    pub(crate) recent: Option<Outgoing>,
+    pub(crate) left: Outgoing,
 }
 
 /// What a player gets who returns after the end of its seat.
@@ -117,7 +117,7 @@ impl LastView {
 }
 
 impl Endings {
-    pub(in crate::room) fn new(core: &RoomCore, state: LastView) -> Self {
+    pub(crate) fn new(core: &RoomCore, state: LastView) -> Self {
         Self { state, players: Vec::new(), _pending: core.pending_endings.token() }
     }
 
@@ -136,7 +136,7 @@ impl Endings {
 
     /// Stores, in the background, the endings of the players who do not prove that they have read `$left`. Call once
     /// the gate has released it.
-    pub(in crate::room) fn keep(mut self, shared: &Shared, core: &RoomCore) {
+    pub(crate) fn keep(mut self, shared: &Shared, core: &RoomCore) {
         let adapter = Arc::clone(&shared.adapter);
         let outbox = Arc::clone(&core.outbox);
         let room_id = core.room_id.clone();

@@ -19,8 +19,8 @@ use crate::{
 
 /// A player's request to join, watch or reconnect.
 pub(crate) struct EntryRequest {
-    pub(in crate::room) goal: Goal,
-    pub(in crate::room) player: Requester,
+    pub(crate) goal: Goal,
+    pub(crate) player: Requester,
     /// Whether the gateway is reconnecting the player automatically.
     pub(crate) is_return: bool,
     /// The room's former owner, if the player's session there just ended because the room moved.
@@ -62,10 +62,10 @@ pub(crate) struct Join {
 }
 
 /// The recipient of the join response.
-pub(in crate::room) struct Requester {
-    pub(in crate::room) connection: Connection,
+pub(crate) struct Requester {
+    pub(crate) connection: Connection,
     /// Builds the join response. Shared between attempts, so that it can be reused if a room ends before responding.
-    pub(in crate::room) respond: Arc<Mutex<Option<Responder>>>,
+    pub(crate) respond: Arc<Mutex<Option<Responder>>>,
 }
 
 /// The result of a successful [`EntryRequest`].
@@ -191,7 +191,7 @@ impl EntryRequest {
     }
 
     /// Sets the room of the next attempt. Does nothing for a reconnect, whose token names the room.
-    pub(in crate::room) fn aim_at(&mut self, room_id: RoomId, reservation: Option<SeatId>) {
+    pub(crate) fn aim_at(&mut self, room_id: RoomId, reservation: Option<SeatId>) {
         if let Goal::Join(join) = &mut self.goal {
             join.request.target = JoinTarget::Room(room_id);
             join.request.reservation = reservation;
@@ -200,7 +200,7 @@ impl EntryRequest {
     }
 
     /// Restores the original target, with its options and filter, after the room was lost with its server.
-    pub(in crate::room) fn start_over(&mut self) {
+    pub(crate) fn start_over(&mut self) {
         if let Goal::Join(join) = &mut self.goal
             && let Some(wanted) = join.wanted.clone().filter(|_| !join.names_room)
         {

@@ -1,10 +1,10 @@
 //! Join requests and their outcomes.
 
-pub(super) mod attempt;
-pub(super) mod budget;
-pub(super) mod policy;
-pub(super) mod session;
-pub(super) mod token;
+pub(crate) mod attempt;
+pub(crate) mod budget;
+pub(crate) mod policy;
+pub(crate) mod session;
+pub(crate) mod token;
 
 use std::{collections::BTreeMap, fmt};
 

@@ -70,7 +70,7 @@ pub(crate) trait Session: Send + Sync {
 
 /// A player's session in a local room. The session belongs to the room task that admitted the player. If the room
 /// restarts on this server, the session does not carry over to the new task.
-pub(in crate::room) struct LocalSession {
+pub(crate) struct LocalSession {
     /// The session's room and player; `None` if the room ended here or removed the player right after the join.
     place: Option<Place>,
     /// Messages to resend after a migration; `None` if the player is redirected instead of reconnected by its gateway.
@@ -87,7 +87,7 @@ struct Place {
 
 impl LocalSession {
     /// Starts the session of a player who was just admitted. `running` is the joined room, if it still runs here.
-    pub(in crate::room) fn enter(
+    pub(crate) fn enter(
         shared: &Arc<Shared>,
         running: Option<RoomHandle>,
         joined: &JoinedRoom,

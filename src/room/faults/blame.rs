@@ -158,7 +158,7 @@ impl Blame {
         }
     }
 
-    pub(in crate::room) fn cause(&self) -> Option<Cause> {
+    pub(crate) fn cause(&self) -> Option<Cause> {
         self.cause.clone()
     }
 
@@ -169,7 +169,7 @@ impl Blame {
     }
 
     /// Keeps the current cause, whichever hooks still run.
-    pub(in crate::room) fn panicked(&mut self) {
+    pub(crate) fn panicked(&mut self) {
         self.has_panicked = true;
     }
 

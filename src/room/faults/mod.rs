@@ -9,6 +9,6 @@
 pub(super) mod blame;
 pub(crate) mod crash_markers;
 pub(super) mod panic_history;
-pub(super) mod panic_reports;
-pub(super) mod restarts;
-pub(super) mod watchdog;
+pub(crate) mod panic_reports;
+pub(crate) mod restarts;
+pub(crate) mod watchdog;

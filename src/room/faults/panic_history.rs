@@ -29,7 +29,7 @@ use crate::model::{PlayerId, RoomId};
 /// The input type of a join.
 pub(in crate::room) const JOIN: &str = "on_join";
 /// How long a panic is remembered.
-pub(in crate::room) const PERIOD: Duration = Duration::from_mins(10);
+pub(crate) const PERIOD: Duration = Duration::from_mins(10);
 /// Delays of the restarts that count against the room; one more parks it. They give a dependency, such as a database,
 /// time to recover.
 const PAUSES: [Duration; 3] = [Duration::ZERO, Duration::from_secs(2), Duration::from_secs(10)];
@@ -65,7 +65,7 @@ pub(in crate::room) struct Input {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::room) enum Refusal {
+pub(crate) enum Refusal {
     Nothing,
     SameInput,
     SameType,
@@ -84,8 +84,8 @@ pub(in crate::room) struct Panic {
 
 /// How a room restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::room) struct Verdict {
-    pub(in crate::room) pause: Duration,
+pub(crate) struct Verdict {
+    pub(crate) pause: Duration,
     /// Whether it returns to its snapshot even if it has a newer copy.
     pub(in crate::room) is_spoiled: bool,
 }
@@ -101,7 +101,7 @@ struct Charge {
 }
 
 impl PanicHistory {
-    pub(in crate::room) fn new(members: BTreeSet<PlayerId>) -> Self {
+    pub(crate) fn new(members: BTreeSet<PlayerId>) -> Self {
         Self { members, charges: Vec::new() }
     }
 
@@ -187,7 +187,7 @@ impl PanicHistory {
 }
 
 impl Input {
-    pub(in crate::room) fn new(kind: &str, data: impl Hash) -> Self {
+    pub(crate) fn new(kind: &str, data: impl Hash) -> Self {
         Self { kind: hash(kind), data: hash(data) }
     }
 }

@@ -43,7 +43,7 @@ struct Restart {
 impl Restarts {
     /// Records a panic, and returns its verdict and what its sender is refused; `None` if the restart limit is reached.
     /// `retried_for` is how long the room has run since it restarted from a copy, unless it was saved meanwhile.
-    pub(in crate::room) fn admit(
+    pub(crate) fn admit(
         &self,
         room: RoomEpoch,
         players: &[Player],
@@ -73,7 +73,7 @@ impl Restarts {
         recent.admitted.insert(room.room_id, restart);
     }
 
-    pub(in crate::room) fn counts(&self, room: &RoomEpoch, seat_id: SeatId) -> Option<Counts> {
+    pub(crate) fn counts(&self, room: &RoomEpoch, seat_id: SeatId) -> Option<Counts> {
         let recent = self.0.lock();
         recent.admitted.get(&room.room_id).filter(|restart| restart.epoch == room.epoch)?.counts.get(&seat_id).copied()
     }
@@ -83,7 +83,7 @@ impl Restarts {
         self.0.lock().admitted.get(&room.room_id).is_some_and(|restart| restart.epoch == room.epoch)
     }
 
-    pub(in crate::room) fn copy(&self, room_id: &RoomId, snapshot_version: u64) -> Option<Bytes> {
+    pub(crate) fn copy(&self, room_id: &RoomId, snapshot_version: u64) -> Option<Bytes> {
         let (version, content) = self.0.lock().admitted.get(room_id)?.copy.clone()?;
         (version == snapshot_version).then_some(content)
     }

@@ -297,7 +297,7 @@ impl Connection {
     }
 
     /// The server that relays the connection.
-    pub(in crate::room) fn gateway(&self) -> Option<&ServerId> {
+    pub(crate) fn gateway(&self) -> Option<&ServerId> {
         if let Queue::Shared(queue) = &self.0.queue { Some(queue.gateway()) } else { None }
     }
 

@@ -15,7 +15,7 @@ use crate::util::test_mode::NodeRng;
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Counts {
     /// The number of the last `send` that the room has handled; `None` if that is unknown.
-    pub(in crate::room) sends: Option<u64>,
+    pub(crate) sends: Option<u64>,
     /// Whether that number is only the client's last one, and no later send has come.
     is_assumed: bool,
     /// Whether a client of this seat has counted too.
@@ -58,7 +58,7 @@ impl Counts {
 impl LiveCounts {
     pub(in crate::room) const NEW: Self = Self { binary: 0, plain: 0, is_complete: true };
 
-    pub(in crate::room) fn add(&mut self, message: &Outgoing) {
+    pub(crate) fn add(&mut self, message: &Outgoing) {
         match message {
             Outgoing::Binary(_) => self.binary += 1,
             Outgoing::Text(text) => {
@@ -70,7 +70,7 @@ impl LiveCounts {
 
     /// Adds the counts to `$recent`, without the messages that are `still_coming`. A room with a `log` has chosen which
     /// of its plain messages matter.
-    pub(in crate::room) fn tell(&mut self, packet: &mut RecentPacket, still_coming: Self, log: Option<&Log>) {
+    pub(crate) fn tell(&mut self, packet: &mut RecentPacket, still_coming: Self, log: Option<&Log>) {
         if !std::mem::replace(&mut self.is_complete, true) && log.is_none_or(Log::has_binary) {
             // No client has this count, so each reports `$missed`, even if the first `$recent` is lost.
             let offset = (NodeRng.random::<u64>() >> 24) + (1 << 32);

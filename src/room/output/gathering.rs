@@ -12,7 +12,7 @@ tokio::task_local! {
 
 /// Says whether what `send` sends may wait for the tasks that are ready. It never does on a single thread, where a slow
 /// hook would hold it.
-pub(in crate::room) fn allow(is_allowed: bool, send: impl FnOnce()) {
+pub(crate) fn allow(is_allowed: bool, send: impl FnOnce()) {
     IS_ALLOWED.sync_scope(is_allowed && Handle::current().metrics().num_workers() > 1, send);
 }
 

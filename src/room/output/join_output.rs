@@ -15,7 +15,7 @@ pub(crate) struct JoinAttempt {
 }
 
 impl JoinAttempt {
-    pub(in crate::room) fn begin() -> Self {
+    pub(crate) fn begin() -> Self {
         Self { task: task::try_id(), is_refused: Arc::default() }
     }
 
@@ -24,7 +24,7 @@ impl JoinAttempt {
         self.task == task::try_id()
     }
 
-    pub(in crate::room) fn refuse(&self) {
+    pub(crate) fn refuse(&self) {
         self.is_refused.store(true, Ordering::Release);
     }
 

@@ -22,9 +22,9 @@ type Table = Arc<Mutex<HashMap<Subject, Deliver>>>;
 
 #[derive(Clone)]
 pub(crate) struct Peers {
-    pub(super) adapter: Arc<Backend>,
-    pub(super) server_id: ServerId,
-    pub(super) clock: Clock,
+    pub(crate) adapter: Arc<Backend>,
+    pub(crate) server_id: ServerId,
+    pub(crate) clock: Clock,
     awaited: Table,
 }
 
@@ -36,12 +36,12 @@ pub(crate) struct Awaiting {
 }
 
 impl Peers {
-    pub(super) fn new(adapter: Arc<Backend>, server_id: ServerId, clock: Clock) -> Self {
+    pub(crate) fn new(adapter: Arc<Backend>, server_id: ServerId, clock: Clock) -> Self {
         Self { adapter, server_id, clock, awaited: Table::default() }
     }
 
     /// Sends a message to one server, or to all.
-    pub(super) async fn send(&self, to: Option<&ServerId>, message: &PeerMessage) -> AdapterResult<()> {
+    pub(crate) async fn send(&self, to: Option<&ServerId>, message: &PeerMessage) -> AdapterResult<()> {
         let event = message.event(self.server_id.clone(), self.clock.wall_ms());
         match to {
             Some(server_id) => self.adapter.send_to_server(server_id, event).await,
@@ -50,14 +50,14 @@ impl Peers {
     }
 
     /// Sends a reply in the background, since its server may be dead.
-    pub(super) fn reply(&self, to: ServerId, reply: PeerMessage) {
+    pub(crate) fn reply(&self, to: ServerId, reply: PeerMessage) {
         if to == self.server_id {
             return drop(self.deliver(reply));
         }
         self.send_soon(Some(to), reply);
     }
 
-    pub(super) fn send_soon(&self, to: Option<ServerId>, message: PeerMessage) {
+    pub(crate) fn send_soon(&self, to: Option<ServerId>, message: PeerMessage) {
         let peers = self.clone();
         spawn(async move {
             if let Err(error) = peers.send(to.as_ref(), &message).await {
@@ -66,13 +66,13 @@ impl Peers {
         });
     }
 
-    pub(super) fn answer(&self, mut answer: RemoteAnswer) {
+    pub(crate) fn answer(&self, mut answer: RemoteAnswer) {
         answer.outcome = limit_answer(answer.outcome);
         self.reply(answer.address.server.clone(), PeerMessage::Answer(answer));
     }
 
     /// Returns the message of an event if this server must act on it. Delivers a reply.
-    pub(super) fn receive(&self, event: &DistributedEvent) -> Option<PeerMessage> {
+    pub(crate) fn receive(&self, event: &DistributedEvent) -> Option<PeerMessage> {
         self.deliver(
             PeerMessage::of(event).filter(|message| message.recipient().is_none_or(|to| *to == self.server_id))?,
         )
@@ -90,13 +90,13 @@ impl Peers {
         Awaiting { table: Arc::clone(&self.awaited), subject, deliver }
     }
 
-    pub(super) fn replies(&self, subject: Subject) -> (mpsc::UnboundedReceiver<PeerMessage>, Awaiting) {
+    pub(crate) fn replies(&self, subject: Subject) -> (mpsc::UnboundedReceiver<PeerMessage>, Awaiting) {
         let (sender, replies) = mpsc::unbounded_channel();
         (replies, self.on_reply(subject, Arc::new(move |reply| _ = sender.send(reply))))
     }
 
     /// Opens an address for [answers](PeerMessage::Answer).
-    pub(super) fn return_address(&self) -> (ReturnAddress, mpsc::UnboundedReceiver<PeerMessage>, Awaiting) {
+    pub(crate) fn return_address(&self) -> (ReturnAddress, mpsc::UnboundedReceiver<PeerMessage>, Awaiting) {
         let ticket = rand::random();
         let (answers, awaiting) = self.replies(Subject::Ticket(ticket));
         (ReturnAddress { server: self.server_id.clone(), ticket, is_durable: false }, answers, awaiting)
@@ -104,7 +104,7 @@ impl Peers {
 }
 
 impl Awaiting {
-    pub(super) fn is_current(&self) -> bool {
+    pub(crate) fn is_current(&self) -> bool {
         self.is_in(&self.table.lock())
     }
 

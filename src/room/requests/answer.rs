@@ -44,15 +44,15 @@ pub(crate) struct RemoteAnswer {
 /// The final result of a request.
 #[derive(Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each caller needs other facts")]
-pub(in crate::room) struct Asked {
-    pub(in crate::room) outcome: Outcome,
+pub(crate) struct Asked {
+    pub(crate) outcome: Outcome,
     /// Whether the outcome has come from the target room.
-    pub(in crate::room) is_answered: bool,
+    pub(crate) is_answered: bool,
     /// Whether an attempt may still be in flight.
     pub(super) may_arrive_again: bool,
     pub(super) wants_receipt: bool,
     /// Whether the room did not exist, and no attempt has reached it.
-    pub(in crate::room) found_no_room: bool,
+    pub(crate) found_no_room: bool,
 }
 
 impl Asked {

@@ -77,17 +77,13 @@ pub(crate) struct Dispatcher {
 }
 
 impl Dispatcher {
-    pub(in crate::room) fn new(peers: Peers, waker: Arc<Waker>) -> Self {
+    pub(crate) fn new(peers: Peers, waker: Arc<Waker>) -> Self {
         let (unanswered, idle_clients) = Default::default();
         Self { peers, waker, unanswered, idle_clients, program_requests: Semaphore::new(PROGRAM_REQUESTS_MAX) }
     }
 
     /// Sends a request from application code outside rooms.
-    pub(in crate::room) async fn ask_for_program(
-        &self,
-        request: Request,
-        timeout: Duration,
-    ) -> Result<Asked, RequestError> {
+    pub(crate) async fn ask_for_program(&self, request: Request, timeout: Duration) -> Result<Asked, RequestError> {
         let _permit = self.program_requests.try_acquire().map_err(|_| {
             RequestError::NotHandled(format!("this server has {PROGRAM_REQUESTS_MAX} unanswered requests already"))
         })?;
@@ -100,7 +96,7 @@ impl Dispatcher {
 
     /// Sends a request and retries until its outcome is known. Set `was_sent` if another server may already have sent
     /// it.
-    pub(in crate::room) async fn ask(
+    pub(crate) async fn ask(
         &self,
         request: Request,
         sender: Option<RoomId>,
@@ -156,7 +152,7 @@ impl Dispatcher {
     }
 
     /// Sends receipts in the background. Unlike other messages, a receipt never causes its target room to be created.
-    pub(in crate::room) fn send_receipts(&self, receipts: Vec<(RoomId, Receipt)>) {
+    pub(crate) fn send_receipts(&self, receipts: Vec<(RoomId, Receipt)>) {
         for (target, receipt) in receipts {
             let adapter = Arc::clone(&self.peers.adapter);
             spawn(async move {

@@ -23,9 +23,9 @@ pub(crate) const TO_ROOMS: &str = "roomraft/rooms";
 pub(crate) const TO_WEBHOOK: &str = "roomraft/webhook";
 
 /// Less than the hour for which its key is kept. Attempts cannot decide, since a restored sender resets their count.
-pub(in crate::room) const AGE_MAX: Duration = Duration::from_mins(50);
+pub(crate) const AGE_MAX: Duration = Duration::from_mins(50);
 /// Begins the error of a request that has reached that age.
-pub(in crate::room) const TOO_OLD: &str = "unfinished after 50 minutes";
+pub(crate) const TOO_OLD: &str = "unfinished after 50 minutes";
 
 const ID_DIGITS: usize = 32;
 const CLIENT_DIGITS: usize = 20;
@@ -58,7 +58,7 @@ pub(super) fn check_deliverable(service: &str, adapter: &dyn DistributedAdapter)
 }
 
 /// Returns the name by which the target recognizes the repetitions of a call.
-pub(in crate::room) fn client_of(id: &str) -> &str {
+pub(crate) fn client_of(id: &str) -> &str {
     id.get(..CLIENT_DIGITS).unwrap_or(id)
 }
 

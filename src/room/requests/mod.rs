@@ -33,12 +33,12 @@ use std::{sync::Arc, time::Duration};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-pub(super) use answer::Asked;
+pub(crate) use answer::Asked;
 pub(crate) use answer::Outcome;
 pub(crate) use answer::RemoteAnswer;
 pub(crate) use answer::ReturnAddress;
 pub(super) use answer::limit_answer;
-pub(super) use dispatcher::Dispatcher;
+pub(crate) use dispatcher::Dispatcher;
 pub(crate) use dispatcher::RemoteRequest;
 use handled::HandledRequests;
 pub use incoming::Reply;

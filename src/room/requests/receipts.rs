@@ -26,7 +26,7 @@ pub(crate) struct Receipt {
 
 impl Receipt {
     /// The receipt for a request with an idempotency key, which another server may still be sending.
-    pub(in crate::room) fn of_keyed(client: String) -> Self {
+    pub(crate) fn of_keyed(client: String) -> Self {
         Self { client, last_id: 1, has_repetitions: true }
     }
 }
@@ -56,7 +56,7 @@ impl Receipts {
     }
 
     /// Records a finished request. `version` is the newest snapshot taken before it finished.
-    pub(in crate::room) fn closed(&mut self, request: &Request, asked: &Asked, version: u64) {
+    pub(crate) fn closed(&mut self, request: &Request, asked: &Asked, version: u64) {
         let key = (request.target.clone(), request.client.clone());
         if self.owed.len() >= TARGETS_MAX && !self.owed.contains_key(&key) {
             self.is_incomplete |= asked.may_arrive_again;

@@ -36,7 +36,7 @@ pub(crate) struct Request {
     pub(super) cause: Option<PlayerId>,
     /// Whether the request must not create a single or named room.
     #[serde(skip)]
-    pub(in crate::room) is_for_existing: bool,
+    pub(crate) is_for_existing: bool,
     /// Whether the request has an idempotency key. Its target then saves, and keeps its id as long as the key lasts.
     #[serde(default, rename = "keyed", skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_keyed: bool,
@@ -87,7 +87,7 @@ impl Request {
     }
 
     /// Makes this the only request of the client that stands for an idempotency key.
-    pub(in crate::room) fn keyed(self, client: String, target_created_at: Option<u64>) -> Self {
+    pub(crate) fn keyed(self, client: String, target_created_at: Option<u64>) -> Self {
         let is_for_existing = target_created_at.is_some();
         Self { is_keyed: true, is_for_existing, target_created_at, ..self.numbered(client, 1, 1) }
     }
@@ -111,7 +111,7 @@ impl Request {
 
 /// A request for the room's task to send.
 pub(crate) struct OpenRequest {
-    pub(in crate::room) request: Request,
+    pub(crate) request: Request,
     pub(crate) timeout: Duration,
     /// Set if the target is a service.
     pub(crate) call: Option<Arc<PendingCall>>,
@@ -124,7 +124,7 @@ pub(super) type Callback = Box<dyn FnOnce(Outcome) -> Box<dyn Any + Send> + Send
 
 impl OpenRequest {
     /// Records that the gate has released the request.
-    pub(in crate::room) fn release(&self) {
+    pub(crate) fn release(&self) {
         if let Some(pending) = &self.call {
             pending.committed.cancel();
         }

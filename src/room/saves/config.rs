@@ -26,7 +26,7 @@ const COPY_RATE_MAX: u32 = 100;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SaveConfig {
     copy_rate: u32,
-    pub(in crate::room) snapshot_interval: Option<Duration>,
+    pub(crate) snapshot_interval: Option<Duration>,
     pub(in crate::room) sleep_after: Option<Duration>,
     pub(in crate::room) expire_after: Option<Duration>,
 }
@@ -76,7 +76,7 @@ impl SaveConfig {
         self
     }
 
-    pub(in crate::room) fn sleep_rule(self) -> SleepRule {
+    pub(crate) fn sleep_rule(self) -> SleepRule {
         match (self.sleep_after, self.expire_after) {
             (None, _) => SleepRule::StayAwake,
             (Some(_), None) => SleepRule::Keep,

@@ -31,7 +31,7 @@ pub(crate) enum SaveFailure {
 
 impl SaveFailure {
     /// Returns `None` if the error means that a newer snapshot or owner exists.
-    pub(in crate::room) fn of(error: &AdapterError) -> Option<Self> {
+    pub(crate) fn of(error: &AdapterError) -> Option<Self> {
         match *error {
             AdapterError::Rejected(Rejection::SnapshotOutdated { .. }) => None,
             _ if super::is_loss(error) => None,
@@ -58,20 +58,20 @@ pub(crate) struct SaveHealth {
 }
 
 impl SaveHealth {
-    pub(in crate::room) fn new(server: Health, bytes_max: Option<usize>) -> Self {
+    pub(crate) fn new(server: Health, bytes_max: Option<usize>) -> Self {
         Self { server: Some(server), bytes_max, ..Self::default() }
     }
 
-    pub(in crate::room) fn bytes_max(&self) -> Option<usize> {
+    pub(crate) fn bytes_max(&self) -> Option<usize> {
         self.bytes_max
     }
 
     /// Why the latest save failed; `None` if it succeeded.
-    pub(in crate::room) fn failure(&self) -> Option<SaveFailure> {
+    pub(crate) fn failure(&self) -> Option<SaveFailure> {
         self.failure
     }
 
-    pub(in crate::room) fn failed(&mut self, room_id: &RoomId, version: u64, failure: SaveFailure) {
+    pub(crate) fn failed(&mut self, room_id: &RoomId, version: u64, failure: SaveFailure) {
         if version < self.version {
             return;
         }
@@ -87,7 +87,7 @@ impl SaveHealth {
         }
     }
 
-    pub(in crate::room) fn saved(&mut self, version: u64) {
+    pub(crate) fn saved(&mut self, version: u64) {
         if version >= self.version {
             self.version = version;
             self.failure = None;
@@ -110,7 +110,7 @@ impl SaveHealth {
     }
 
     /// Withdraws the problem of a room that has ended on this server.
-    pub(in crate::room) fn end(&mut self) {
+    pub(crate) fn end(&mut self) {
         self.server = None;
         self.problem = None;
     }

@@ -10,8 +10,8 @@
 //!
 //! At most two batches of output are held: one for the requested save in flight, and one for the next requested save.
 
-pub(super) mod config;
-pub(super) mod health;
+pub(crate) mod config;
+pub(crate) mod health;
 
 #[cfg(test)]
 mod tests;
@@ -73,7 +73,7 @@ struct KeptCopy {
 
 /// Why a snapshot is written in the background.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reason {
+pub(crate) enum Reason {
     Periodic,
     Requested,
 }
@@ -81,7 +81,7 @@ pub(super) enum Reason {
 /// A snapshot that the backend has not stored yet.
 #[derive(Debug)]
 pub(super) struct Unsaved {
-    pub(super) snapshot: RawSnapshot,
+    pub(crate) snapshot: RawSnapshot,
     is_retry: bool,
 }
 
@@ -121,12 +121,12 @@ pub(super) enum Awaited {
 
 impl Saves {
     /// Creates a room's save state. `version` is the snapshot version in the room's record, or 0 if there is none.
-    pub(super) fn new(version: u64) -> Self {
+    pub(crate) fn new(version: u64) -> Self {
         Self { version, ..Self::default() }
     }
 
     /// Records the snapshot that the room was restored from as the stored snapshot.
-    pub(super) fn restored(&mut self, snapshot: &RawSnapshot) {
+    pub(crate) fn restored(&mut self, snapshot: &RawSnapshot) {
         self.version = self.version.max(snapshot.version);
         self.stored = Some((snapshot.version, snapshot.content.clone()));
         self.possibly_stored = vec![SnapshotId::of(snapshot)];
@@ -139,7 +139,7 @@ impl Saves {
 
     /// Records that a standby may have a copy. The next non-periodic save is written even if the state is unchanged,
     /// because only a write invalidates the copy.
-    pub(super) fn copied(&mut self) {
+    pub(crate) fn copied(&mut self) {
         self.copied_after = Some(self.version);
     }
 
@@ -174,7 +174,7 @@ impl Saves {
     }
 
     /// The newest snapshot version that was submitted to the backend.
-    pub(super) fn version(&self) -> u64 {
+    pub(crate) fn version(&self) -> u64 {
         self.version
     }
 
@@ -215,7 +215,7 @@ impl Saves {
     }
 
     /// Records a call of `ctx.save()`.
-    pub(super) fn request(&mut self) {
+    pub(crate) fn request(&mut self) {
         self.is_requested = true;
     }
 
@@ -225,7 +225,7 @@ impl Saves {
     }
 
     /// Disables saving after a hook has panicked.
-    pub(super) fn end(&mut self) {
+    pub(crate) fn end(&mut self) {
         self.is_over = true;
     }
 
@@ -259,7 +259,7 @@ impl Saves {
     }
 
     /// Handles the result of [`Step::Take`]. The snapshot gets its version here.
-    pub(super) fn taken(
+    pub(crate) fn taken(
         &mut self,
         reason: Reason,
         snapshot: Result<RawSnapshot, RoomError>,
@@ -290,7 +290,7 @@ impl Saves {
     }
 
     /// Handles the result of [`Step::Write`].
-    pub(super) fn written(&mut self, reason: Reason, answer: AdapterResult<Box<Unsaved>>) -> Vec<Step> {
+    pub(crate) fn written(&mut self, reason: Reason, answer: AdapterResult<Box<Unsaved>>) -> Vec<Step> {
         self.in_flight.retain(|other| *other != reason);
         let step = match (reason, answer.map(|unsaved| self.store(*unsaved))) {
             (_, Err(error)) if is_loss(&error) => return vec![Step::Lost(error)],

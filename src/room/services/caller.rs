@@ -33,19 +33,19 @@ const BACKLOG_POLL: Duration = Duration::from_secs(1);
 pub(crate) struct Caller {
     pub(super) adapter: Arc<dyn DistributedAdapter>,
     pub(super) peers: Peers,
-    pub(in crate::room) table: ServiceTable,
+    pub(crate) table: ServiceTable,
     /// The service that is told of each room's end.
-    pub(in crate::room) end_service: OnceLock<RoomId>,
+    pub(crate) end_service: OnceLock<RoomId>,
     /// The workers, and the calls that are not in the backlog. A stopping server closes it, and waits.
     pub(super) tasks: TaskTracker,
-    pub(in crate::room) stopping: CancellationToken,
+    pub(crate) stopping: CancellationToken,
     /// Cancelled when a stopping server waits no longer for its running calls.
     pub(super) given_up: CancellationToken,
-    pub(in crate::room) stopped: CancellationToken,
+    pub(crate) stopped: CancellationToken,
 }
 
 impl Caller {
-    pub(in crate::room) fn new(peers: Peers) -> Self {
+    pub(crate) fn new(peers: Peers) -> Self {
         Self {
             adapter: Arc::clone(&peers.adapter),
             peers,
@@ -59,7 +59,7 @@ impl Caller {
     }
 
     /// Adds calls to the backlog, if the backend has one. A stored snapshot must include their hooks.
-    pub(in crate::room) async fn store(&self, calls: &[Arc<PendingCall>]) -> AdapterResult<()> {
+    pub(crate) async fn store(&self, calls: &[Arc<PendingCall>]) -> AdapterResult<()> {
         let unstored: Vec<_> = calls.iter().filter(|pending| !pending.is_stored()).cloned().collect();
         if !unstored.is_empty() {
             self.add(&unstored).await?;
@@ -79,7 +79,7 @@ impl Caller {
     }
 
     /// Removes a room from the registry, and adds its last calls in the same step.
-    pub(in crate::room) async fn end_room(
+    pub(crate) async fn end_room(
         &self,
         room: &RoomEpoch,
         reason: &str,
@@ -139,7 +139,7 @@ impl Caller {
     }
 
     /// Returns a call's outcome for its room.
-    pub(in crate::room) async fn ask(&self, pending: &Arc<PendingCall>, room: &RoomCore) -> Outcome {
+    pub(crate) async fn ask(&self, pending: &Arc<PendingCall>, room: &RoomCore) -> Outcome {
         let unanswered = |problem: &str| {
             if !pending.is_stored() {
                 let ServiceCall { service, sender: room, id, .. } = &pending.call;

@@ -21,26 +21,26 @@ const SHOWN: Duration = Duration::from_mins(10);
 
 /// A server's latest loss. Rooms find it among their shared values.
 #[derive(Debug, Default)]
-pub(in crate::room) struct LastLoss(Mutex<Option<(HealthProblem, Instant)>>);
+pub(crate) struct LastLoss(Mutex<Option<(HealthProblem, Instant)>>);
 
 impl LastLoss {
-    pub(in crate::room) fn set(&self, room_id: &RoomId, message: String) {
+    pub(crate) fn set(&self, room_id: &RoomId, message: String) {
         let problem = HealthProblem { kind: ProblemKind::FailingService, room_id: Some(room_id.clone()), message };
         *self.0.lock() = Some((problem, Instant::now()));
     }
 
-    pub(in crate::room) fn problem(&self) -> Option<HealthProblem> {
+    pub(crate) fn problem(&self) -> Option<HealthProblem> {
         self.0.lock().as_ref().filter(|(_, time)| time.elapsed() < SHOWN).map(|(problem, _)| problem.clone())
     }
 }
 
 /// The one call of `on_error` that all writes of a hook share.
 #[derive(Debug, Clone)]
-pub(in crate::room) struct LossReport(Arc<AtomicBool>);
+pub(crate) struct LossReport(Arc<AtomicBool>);
 
 impl LossReport {
     /// Returns `true` at most once.
-    pub(in crate::room) fn take(&self) -> bool {
+    pub(crate) fn take(&self) -> bool {
         self.0.swap(false, Ordering::Relaxed)
     }
 }
@@ -58,7 +58,7 @@ impl HookWrites {
         *self = Self { is_on_error, report: OnceLock::new() };
     }
 
-    pub(in crate::room) fn report(&self) -> LossReport {
+    pub(crate) fn report(&self) -> LossReport {
         self.report.get_or_init(|| LossReport(Arc::new(AtomicBool::new(!self.is_on_error)))).clone()
     }
 }

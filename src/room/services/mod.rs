@@ -30,10 +30,10 @@ mod table;
 mod unlisted;
 mod worker;
 
-pub(super) use caller::Caller;
+pub(crate) use caller::Caller;
 pub(crate) use handler::{Handler, retry_pause};
 pub use handler::{ServiceError, ServiceRequest};
-pub(super) use losses::{HookWrites, LastLoss, LossReport};
+pub(crate) use losses::{HookWrites, LastLoss, LossReport};
 pub(crate) use pending::{PendingCall, PendingCalls, Wait};
 pub(crate) use table::{Service, ServiceTable};
-pub(super) use unlisted::{Risk, Unlisted};
+pub(crate) use unlisted::{Risk, Unlisted};

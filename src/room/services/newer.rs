@@ -77,10 +77,7 @@ impl Caller {
         }
     }
 
-    pub(in crate::room) fn attempt_for_older(
-        self: &Arc<Self>,
-        RemoteAttempt { call, attempt, address }: RemoteAttempt,
-    ) {
+    pub(crate) fn attempt_for_older(self: &Arc<Self>, RemoteAttempt { call, attempt, address }: RemoteAttempt) {
         let caller = Arc::clone(self);
         spawn(self.tasks.track_future(async move {
             let result = match caller.table.service(&call.service).filter(|_| !caller.stopping.is_cancelled()) {

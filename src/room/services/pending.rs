@@ -47,7 +47,7 @@ impl Wait {
     /// As long as [`Self::NoAnswer`], for a caller that still takes the outcome.
     pub(crate) const BRIEF: Self = Self::For(BRIEF_WAIT);
 
-    pub(in crate::room) fn timeout(self) -> Option<Duration> {
+    pub(crate) fn timeout(self) -> Option<Duration> {
         match self {
             Self::Default => None,
             Self::For(timeout) => Some(timeout),
@@ -120,16 +120,16 @@ impl PendingCall {
     }
 
     /// How much longer the room waits for the answer.
-    pub(in crate::room) fn timeout(&self, wall_ms: u64) -> Duration {
+    pub(crate) fn timeout(&self, wall_ms: u64) -> Duration {
         self.deadline_ms.map_or(Duration::MAX, |deadline_ms| Duration::from_millis(deadline_ms.saturating_sub(wall_ms)))
     }
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct PendingCalls(pub(in crate::room) Vec<Arc<PendingCall>>);
+pub(crate) struct PendingCalls(pub(crate) Vec<Arc<PendingCall>>);
 
 impl PendingCalls {
-    pub(in crate::room) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
@@ -141,7 +141,7 @@ impl PendingCalls {
         }
     }
 
-    pub(in crate::room) fn add(
+    pub(crate) fn add(
         &mut self,
         call: ServiceCall,
         cause: Option<PlayerId>,

@@ -12,8 +12,8 @@ use super::{PendingCall, PendingCalls};
 
 /// Stands in a snapshot for the calls whose outcome a restored room would miss.
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::room) struct Unlisted {
-    pub(in crate::room) count: usize,
+pub(crate) struct Unlisted {
+    pub(crate) count: usize,
     /// Makes snapshots with different unlisted calls differ, since an unchanged snapshot is not written.
     checksum: u32,
 }
@@ -28,7 +28,7 @@ impl Unlisted {
 
 /// What a restored room misses if a call is not listed. Calls are left out in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::room) enum Risk {
+pub(crate) enum Risk {
     /// The backlog has the call, and no hook gets its outcome.
     Nothing,
     /// The news that the call is refused, until the next snapshot.
@@ -52,9 +52,9 @@ impl Risk {
 
 /// What a snapshot does with a room's calls.
 pub(in crate::room) struct Shortened {
-    pub(in crate::room) listed: PendingCalls,
-    pub(in crate::room) unlisted: Option<Unlisted>,
-    pub(in crate::room) refused: Vec<Arc<PendingCall>>,
+    pub(crate) listed: PendingCalls,
+    pub(crate) unlisted: Option<Unlisted>,
+    pub(crate) refused: Vec<Arc<PendingCall>>,
 }
 
 impl PendingCalls {

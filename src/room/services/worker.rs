@@ -41,7 +41,7 @@ struct Worker {
 
 impl Caller {
     /// Starts a worker for each service.
-    pub(in crate::room) fn start(self: &Arc<Self>, health: &Health) {
+    pub(crate) fn start(self: &Arc<Self>, health: &Health) {
         for service in self.table.all() {
             let caller = Arc::clone(self);
             let health = health.clone();
@@ -52,7 +52,7 @@ impl Caller {
     }
 
     /// A server without such a service ends the reports. Any server that still has one resumes them.
-    pub(in crate::room) async fn declare_end_service(self: Arc<Self>) {
+    pub(crate) async fn declare_end_service(self: Arc<Self>) {
         if let Ok(Some(backlog)) = self.adapter.writable().await
             && let Err(error) = backlog.report_room_ends(self.end_service.get()).await
         {
@@ -61,7 +61,7 @@ impl Caller {
     }
 
     /// Waits for the running calls, and for those of the rooms that have just ended.
-    pub(in crate::room) async fn finish(&self, patience: Duration) {
+    pub(crate) async fn finish(&self, patience: Duration) {
         self.stopping.cancel();
         self.tasks.close();
         if timeout(patience, self.tasks.wait()).await.is_err() {

@@ -29,7 +29,7 @@ impl FailedAdmissions {
         self.0.lock().remove(room_type);
     }
 
-    pub(in crate::room) fn problems(&self) -> Vec<HealthProblem> {
+    pub(crate) fn problems(&self) -> Vec<HealthProblem> {
         let types = self.0.lock();
         let failing = types.iter().filter(|(_, (count, last))| *count >= IN_A_ROW && last.elapsed() < SHOWN);
         let describe = |room_type: &RoomType| {

@@ -29,13 +29,13 @@ pub struct HealthFinding {
 }
 
 impl HealthFinding {
-    pub(in crate::room) fn new(kind: ProblemKind, message: String) -> Self {
+    pub(crate) fn new(kind: ProblemKind, message: String) -> Self {
         Self { kind, room_type: None, count: 1, rooms: Vec::new(), servers: Vec::new(), message }
     }
 }
 
 /// Combines findings of the same kind and room type, so that the list does not grow with the size of the cluster.
-pub(in crate::room) fn merge(mut findings: Vec<HealthFinding>) -> Vec<HealthFinding> {
+pub(crate) fn merge(mut findings: Vec<HealthFinding>) -> Vec<HealthFinding> {
     findings.sort_by_key(|finding| (finding.kind, finding.room_type.clone()));
     findings.dedup_by(|next, first| {
         let is_same = next.kind == first.kind && next.room_type == first.room_type;

@@ -11,31 +11,31 @@
 //! | logs and problems | `tally`, `disconnect_log`, `failed_admissions`, `health_finding` |
 //! | the game's shared values, and `dev` mode | `shared_values`, `dev_mode` |
 
-pub(super) mod departures;
-pub(super) mod dev_mode;
-pub(super) mod disconnect_log;
-pub(super) mod failed_admissions;
+pub(crate) mod departures;
+pub(crate) mod dev_mode;
+pub(crate) mod disconnect_log;
+pub(crate) mod failed_admissions;
 pub(crate) mod health_finding;
 pub(super) mod json_fallback;
-pub(super) mod last_saves;
-pub(super) mod lease_deadline;
-pub(super) mod lost_rooms;
-pub(super) mod memory;
+pub(crate) mod last_saves;
+pub(crate) mod lease_deadline;
+pub(crate) mod lost_rooms;
+pub(crate) mod memory;
 mod memory_estimate;
 mod outages;
 pub(super) mod priority_semaphore;
-pub(super) mod registry_permits;
-pub(super) mod restore_queue;
-pub(super) mod rollout;
-pub(super) mod script_types;
-pub(super) mod seat_releases;
-pub(super) mod seated;
+pub(crate) mod registry_permits;
+pub(crate) mod restore_queue;
+pub(crate) mod rollout;
+pub(crate) mod script_types;
+pub(crate) mod seat_releases;
+pub(crate) mod seated;
 pub(super) mod shared_values;
-pub(super) mod snapshot_groups;
-pub(super) mod standby;
-pub(super) mod tally;
-pub(super) mod tick_pacing;
-pub(super) mod tick_slots;
+pub(crate) mod snapshot_groups;
+pub(crate) mod standby;
+pub(crate) mod tally;
+pub(crate) mod tick_pacing;
+pub(crate) mod tick_slots;
 
 use std::{
     sync::{Arc, OnceLock},

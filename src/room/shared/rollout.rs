@@ -14,17 +14,17 @@ const ANSWERS_STARTS: u64 = 2;
 const SHARES_AT_START: u64 = 3;
 
 /// Adds the `FEATURES` key to a server's metadata.
-pub(in crate::room) fn announced(metadata: &Metadata) -> Metadata {
+pub(crate) fn announced(metadata: &Metadata) -> Metadata {
     metadata.with(FEATURES, Some(SHARES_AT_START.into()))
 }
 
 /// Whether a server is known to answer the question whether its room has started.
-pub(in crate::room) fn answers_starts(server: &ServerRegistration) -> bool {
+pub(crate) fn answers_starts(server: &ServerRegistration) -> bool {
     features(server) >= ANSWERS_STARTS
 }
 
 /// Whether a server is known to leave rooms to the other members when a cluster starts.
-pub(in crate::room) fn shares_at_start(server: &ServerRegistration) -> bool {
+pub(crate) fn shares_at_start(server: &ServerRegistration) -> bool {
     features(server) >= SHARES_AT_START
 }
 
@@ -33,7 +33,7 @@ fn features(server: &ServerRegistration) -> u64 {
 }
 
 /// Whether all servers that run rooms support timers, named rooms and sleep.
-pub(in crate::room) fn is_complete(servers: &[ServerRegistration]) -> bool {
+pub(crate) fn is_complete(servers: &[ServerRegistration]) -> bool {
     let older =
         servers.iter().find(|server| !server.room_types.is_empty() && server.metadata.value(FEATURES).is_none());
     if let Some(server) = older {
@@ -47,7 +47,7 @@ pub(in crate::room) fn is_complete(servers: &[ServerRegistration]) -> bool {
 pub(crate) struct Rollout(AtomicBool);
 
 impl Rollout {
-    pub(in crate::room) async fn is_complete(&self, adapter: &dyn DistributedAdapter) -> bool {
+    pub(crate) async fn is_complete(&self, adapter: &dyn DistributedAdapter) -> bool {
         if !self.0.load(Ordering::Relaxed)
             && adapter.server_list(Freshness::Cached).await.is_ok_and(|servers| is_complete(&servers))
         {

@@ -29,7 +29,7 @@ use self::{
     places::{Place, Places, ROUND},
     target::{Target, is_lost_race},
 };
-pub(super) use self::{
+pub(crate) use self::{
     target::IfMissing,
     unqueued::{claim_anywhere, send_internal},
 };
@@ -57,11 +57,11 @@ const RETRY_MAX: Duration = Duration::from_secs(10);
 const RETRY: Duration = Duration::from_millis(250);
 
 /// A message to a room: its type, its data and its player.
-pub(super) type Message = (String, Value, Option<PlayerId>);
+pub(crate) type Message = (String, Value, Option<PlayerId>);
 
 /// Requests have a timeout, so they do not queue behind messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Cause {
+pub(crate) enum Cause {
     Message,
     Request,
     /// A request that must not create its room.
@@ -95,17 +95,17 @@ pub(super) fn lacks_owner(error: &AdapterError) -> bool {
 }
 
 /// Whether a send has found no room at all.
-pub(super) fn lacks_room(error: &AdapterError) -> bool {
+pub(crate) fn lacks_room(error: &AdapterError) -> bool {
     matches!(error, AdapterError::Rejected(Rejection::RoomUnknown(_)))
 }
 
 /// Rejects internal room ids, because the target of a message or request may come from a player.
-pub(super) fn check_target(room_id: &RoomId) -> AdapterResult<()> {
+pub(crate) fn check_target(room_id: &RoomId) -> AdapterResult<()> {
     room_id.check_names().map_err(|_| Rejection::RoomUnknown(room_id.clone()).into())
 }
 
 /// Logs the game's messages that have not reached their room. The senders of internal ones notice that themselves.
-pub(super) fn log_dropped(room_id: &RoomId, messages: &[Message]) {
+pub(crate) fn log_dropped(room_id: &RoomId, messages: &[Message]) {
     let count = messages.iter().filter(|(message_type, ..)| check_message_type(message_type).is_ok()).count();
     if count > 0 && check_target(room_id).is_ok() {
         log_limited!(warn, room = %room_id, count, "remote messages were dropped: their room does not run here");
@@ -113,7 +113,7 @@ pub(super) fn log_dropped(room_id: &RoomId, messages: &[Message]) {
 }
 
 impl Waker {
-    pub(super) fn new(adapter: Arc<dyn DistributedAdapter>) -> Self {
+    pub(crate) fn new(adapter: Arc<dyn DistributedAdapter>) -> Self {
         Self {
             adapter,
             queues: parking_lot::Mutex::default(),
@@ -126,12 +126,12 @@ impl Waker {
     }
 
     /// Sets whether a message also starts a saved room that does not sleep, because no server may claim that soon.
-    pub(super) fn set_claims_ownerless(&self, claims: bool) {
+    pub(crate) fn set_claims_ownerless(&self, claims: bool) {
         self.claims_ownerless.store(claims, Ordering::Relaxed);
     }
 
     /// Sends a game's message to a room on any server. Wakes or creates the room if necessary.
-    pub(super) async fn send(&self, room_id: &RoomId, message: &Message) -> AdapterResult<()> {
+    pub(crate) async fn send(&self, room_id: &RoomId, message: &Message) -> AdapterResult<()> {
         check_target(room_id)?;
         let turn = self.calls.acquire().await;
         let sent = self.send_now(room_id, message).await;
@@ -146,7 +146,7 @@ impl Waker {
     }
 
     /// Resends messages in the background, because they arrived while their room was ending or failing to wake.
-    pub(super) fn send_again(self: &Arc<Self>, room_id: &RoomId, messages: Vec<Message>) {
+    pub(crate) fn send_again(self: &Arc<Self>, room_id: &RoomId, messages: Vec<Message>) {
         let waker = Arc::clone(self);
         let room_id = room_id.clone();
         spawn(async move {
@@ -167,7 +167,7 @@ impl Waker {
 
     /// Waits for a place, and assigns a sleeping or missing room to its server. The room may have lost its owner again
     /// when this returns. `is_missing` tells that a send has just found no room.
-    pub(super) async fn start(&self, room_id: &RoomId, cause: Cause, is_missing: bool) -> AdapterResult<()> {
+    pub(crate) async fn start(&self, room_id: &RoomId, cause: Cause, is_missing: bool) -> AdapterResult<()> {
         // A named room needs no second look, since the registry refuses to create it twice.
         let may_create = is_missing && cause.if_missing() == IfMissing::Create;
         let target = if may_create && let Some(named) = Target::of_named(&*self.adapter, room_id).await? {
@@ -197,7 +197,7 @@ impl Waker {
     }
 
     /// The size of the messages that wait for a place, in KiB.
-    pub(super) fn waiting_kib(&self) -> usize {
+    pub(crate) fn waiting_kib(&self) -> usize {
         WAITING_KIB_MAX - self.waiting_kib.available_permits()
     }
 

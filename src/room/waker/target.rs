@@ -11,7 +11,7 @@ use crate::{
 
 /// What a send does if its single or named room does not exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::room) enum IfMissing {
+pub(crate) enum IfMissing {
     Create,
     Fail,
 }

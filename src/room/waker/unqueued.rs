@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Sends an internal message to a room on any server. Wakes the room if necessary.
-pub(in crate::room) async fn send_internal(
+pub(crate) async fn send_internal(
     adapter: &dyn DistributedAdapter,
     room_id: &RoomId,
     message_type: &str,
@@ -30,7 +30,7 @@ pub(in crate::room) async fn send_internal(
 }
 
 /// Assigns an ownerless room to any server that may run it.
-pub(in crate::room) async fn claim_anywhere(
+pub(crate) async fn claim_anywhere(
     adapter: &dyn DistributedAdapter,
     record: RoomRegistration,
 ) -> AdapterResult<RoomRegistration> {

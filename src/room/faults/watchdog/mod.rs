@@ -55,7 +55,7 @@ thread_local! {
 }
 
 /// The server's reactions to a blocked hook. The sampler's thread calls them, so they must not block.
-pub(in crate::room) trait Supervisor: Send + Sync {
+pub(crate) trait Supervisor: Send + Sync {
     /// Wakes the tasks of all rooms.
     fn wake_rooms(&self);
     /// Called repeatedly while a hook blocks the room's task. The hook cannot return during this call.
@@ -64,7 +64,7 @@ pub(in crate::room) trait Supervisor: Send + Sync {
 
 /// A room as the watchdog sees it. Spawns all tasks that run the room's game code.
 pub(crate) struct WatchedRoom {
-    pub(in crate::room) core: Arc<RoomCore>,
+    pub(crate) core: Arc<RoomCore>,
     health: Health,
     runtime: Handle,
     slow_hooks: SlowHooks,
@@ -90,16 +90,13 @@ struct Activity {
 }
 
 impl WatchedRoom {
-    pub(in crate::room) fn new(core: Arc<RoomCore>, health: Health, supervisor: Box<dyn Supervisor>) -> Arc<Self> {
+    pub(crate) fn new(core: Arc<RoomCore>, health: Health, supervisor: Box<dyn Supervisor>) -> Arc<Self> {
         let slow_hooks = SlowHooks::of(&core.room_type);
         Arc::new(Self { core, health, runtime: Handle::current(), slow_hooks, supervisor })
     }
 
     /// Spawns a task whose polls are attributed to this room, if they block or crash the process.
-    pub(in crate::room) fn spawn<T: Send + 'static>(
-        self: &Arc<Self>,
-        mut task: BoxFuture<'static, T>,
-    ) -> JoinHandle<T> {
+    pub(crate) fn spawn<T: Send + 'static>(self: &Arc<Self>, mut task: BoxFuture<'static, T>) -> JoinHandle<T> {
         let room = Arc::clone(self);
         spawn(poll_fn(move |context| {
             let _marker = room.core.crash_marker.open();
@@ -128,7 +125,7 @@ pub(in crate::room) fn mark_slow(room_type: &RoomType, hook: &str) {
 }
 
 /// Runs one call or poll of a hook under the hook's name.
-pub(in crate::room) fn in_hook<T>(hook: &'static str, call: impl FnOnce() -> T) -> T {
+pub(crate) fn in_hook<T>(hook: &'static str, call: impl FnOnce() -> T) -> T {
     let guard = HookGuard::enter(hook);
     if !guard.is_isolated {
         return call();

@@ -20,7 +20,7 @@ pub(crate) struct RecentPacket {
     /// How many binary messages the client should have had.
     pub(in crate::room) binary: Option<u64>,
     /// The same for messages without an id.
-    pub(in crate::room) plain: Option<u64>,
+    pub(crate) plain: Option<u64>,
     /// In an ending: the last number that a connection of the seat may have had.
     sent: Option<u64>,
 }
