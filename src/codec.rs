@@ -94,6 +94,13 @@ pub fn encode_into<T: Serialize, W: Write>(value: &T, writer: &mut W) -> io::Res
     })
 }
 
+/// Appends fields to an encoded struct, and gives it a new version byte.
+pub(crate) fn append<T: Serialize>(encoded: &mut Vec<u8>, version: u8, fields: &T) -> Result<(), CodecError> {
+    *encoded.first_mut().ok_or(CodecError::Empty)? = version;
+    bincode::serde::encode_into_std_write(fields, encoded, config())?;
+    Ok(())
+}
+
 fn write<T: Serialize, W: Write>(version: u8, value: &T, writer: &mut W) -> Result<(), EncodeError> {
     writer.write_all(&[version]).map_err(|inner| EncodeError::Io { inner, index: 0 })?;
     bincode::serde::encode_into_std_write(value, writer, config()).map(drop)

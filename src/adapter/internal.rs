@@ -31,8 +31,7 @@ pub(crate) type ClaimDetails = (Option<RoomFailure>, RoomDetails);
 /// Writes fail with `Rejected(Invalid)` unless the backend [takes them](Self::takes_writes).
 #[async_trait]
 pub trait InternalRegistry: Send + Sync {
-    /// Whether the backend accepts internal writes, by a local read. It does not on Raft before data format 8, or on
-    /// another crate's `RegistryBackend`.
+    /// Whether the backend accepts internal writes. Another crate's `RegistryBackend` does not.
     async fn takes_writes(&self) -> AdapterResult<bool>;
     /// Summarizes the rooms without an owner, by a local read. On Redis it fails whenever Redis refuses writes.
     async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>>;
@@ -134,7 +133,7 @@ pub trait InternalRegistry: Send + Sync {
     async fn add_calls(&self, calls: Vec<StoredCall>) -> AdapterResult<()>;
     /// Removes a room like `unregister_room`, and adds the calls if the room was there to remove. Bypasses wrappers.
     async fn end_room(&self, room: &RoomEpoch, reason: &str, calls: Vec<StoredCall>) -> AdapterResult<()>;
-    /// Claims calls of a service. On Raft before data format 9, in the order in which they are due.
+    /// Claims calls of a service.
     async fn claim_calls(&self, service: &RoomId, places: CallPlaces) -> AdapterResult<Vec<StoredCall>>;
     /// Changes calls of a service. Skips those that are gone.
     async fn update_calls(&self, service: &RoomId, updates: Vec<CallUpdate>) -> AdapterResult<()>;
@@ -165,7 +164,7 @@ pub trait InternalRegistry: Send + Sync {
 
     /// Parks a new or an existing room with this snapshot. Only for `save_snapshot`: see `adapter::import`.
     async fn import_room(&self, import: RoomImport, snapshot: &RawSnapshot) -> AdapterResult<()>;
-    /// Saves a snapshot without parsing it. Works on every format and backend, but bypasses wrappers.
+    /// Saves a snapshot without parsing it. Works on every backend, but bypasses wrappers.
     async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()>;
     /// Loads a room's last snapshot as it is stored. Bypasses wrappers.
     async fn load_encoded(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>>;

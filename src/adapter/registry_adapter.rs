@@ -16,14 +16,12 @@ use crate::{
     clock::millis,
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
-        Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomState,
+        Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot,
         RoomType, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatState,
         ServerEpoch, ServerId, ServerRegistration, ServerStatus, ServerUpdate, Sleep,
-        encoding::address_hash::presents_reservation,
     },
-    registry::{Format, Operation, Registry, Rejection},
-    util::test_mode::NodeRng,
-    util::{log_limit::log_limited, task::join_all},
+    registry::{Operation, Registry, Rejection},
+    util::{task::join_all, test_mode::NodeRng},
 };
 
 /// How long `register_server` waits for the registry to take all rooms away from the server's previous registration.
@@ -86,7 +84,9 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         let server = NewServer { node_id: self.node_id(), ..server };
         let server_id = server.server_id.clone();
         // Catch up first: a lagging node could not serve the rooms placed on it.
-        self.view(Consistency::Linearizable).await?;
+        if let Some(migration) = self.view(Consistency::Linearizable).await?.migration() {
+            outcome::done(self.propose(migration).await?)?;
+        }
         let give_up = Instant::now() + LEAVING_MAX;
         let epoch = loop {
             match outcome::epoch(self.propose(Operation::RegisterServer(server.clone())).await?) {
@@ -146,28 +146,17 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn park_failed_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
-        if !self.reads_second_format().await? {
-            return self
-                .update_room(room, RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() })
-                .await;
-        }
         let operation = Operation::ParkFailedRoom { room: room.clone(), reason: reason.to_owned() };
         outcome::done(self.propose(operation).await?)
     }
 
     async fn give_up_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
-        if self.look(Consistency::Local, |registry| registry.format() < Format::Fifth).await? {
-            return self.park_failed_room(room, reason).await;
-        }
         let operation = Operation::GiveUpRoom { room: room.clone(), reason: reason.to_owned() };
         outcome::done(self.propose(operation).await?)
     }
 
     async fn retry_room(&self, room_id: &RoomId) -> AdapterResult<()> {
-        if self.reads_second_format().await? {
-            outcome::done(self.propose(Operation::RetryRoom(room_id.clone())).await?)?;
-        }
-        Ok(())
+        outcome::done(self.propose(Operation::RetryRoom(room_id.clone())).await?)
     }
 
     async fn room(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomRegistration>> {
@@ -209,12 +198,7 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         self.look(Consistency::Linearizable, find).await
     }
 
-    async fn reserve_seat(&self, mut request: SeatRequest) -> AdapterResult<SeatGrant> {
-        // An odd address hash means that no other join may take over the held seat. Data format 1 does not have this
-        // rule, so clear an odd hash while the cluster uses that format.
-        if presents_reservation(request.address_hash) && !self.reads_second_format().await? {
-            request.address_hash = 0;
-        }
+    async fn reserve_seat(&self, request: SeatRequest) -> AdapterResult<SeatGrant> {
         outcome::seat(self.propose(Operation::ReserveSeat(request)).await?)
     }
 
@@ -266,11 +250,6 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
-        if self.look(Consistency::Local, |registry| registry.format() < Format::Seventh).await? {
-            let problem = "rooms sleep only at data format 7: update all nodes, and remove ROOMRAFT_FORMAT_MAX";
-            log_limited!(warn, room = %room.room_id, problem, "a room stays awake");
-            return Err(Rejection::Invalid(problem.to_owned()).into());
-        }
         self.update_room(room, sleep.to_update(version, self.clock().wall_ms())).await
     }
 

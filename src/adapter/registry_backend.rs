@@ -16,7 +16,7 @@ use crate::{
     clock::Clock,
     health::HealthProblem,
     model::{DistributedEvent, NodeId, RoomId, RoomRegistration, ServerEpoch, ServerId},
-    registry::{Format, InternalOperation, Operation, Registry, Rejection, Reply},
+    registry::{InternalOperation, Operation, Registry, Rejection, Reply},
 };
 
 /// A backend that applies commands to a [`Registry`], in one order for all servers.
@@ -123,10 +123,6 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
 
     /// The time of each server's last heartbeat in milliseconds since 1970, as far as known.
     async fn last_heartbeats(&self, consistency: Consistency) -> AdapterResult<BTreeMap<ServerId, u64>>;
-    /// Whether the cluster uses data format 2 or later. The format never decreases.
-    async fn reads_second_format(&self) -> AdapterResult<bool> {
-        self.look(Consistency::Local, |registry| registry.format() >= Format::Second).await
-    }
     /// Loads a room's latest encoded snapshot with a linearizable read.
     async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>>;
     /// Not called by this crate; kept for source compatibility.

@@ -18,7 +18,7 @@ use crate::{
         ServerEpoch, ServerId, ServerRegistration, ServerStatus,
     },
     registry::{
-        BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, Format,
+        BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence,
         InternalOperation, KeyEntry, NewEndings, Operation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey,
         SleepRule, StoredCall, UNCHOSEN_TTL_MS, limits,
     },
@@ -27,9 +27,7 @@ use crate::{
 /// How long a node waits to apply its own claim, before it asks the leader for its progress.
 const APPLY_WAIT: Duration = Duration::from_millis(50);
 
-/// Proposes an internal operation. Checks the format first, because older nodes stop at an entry that they cannot read.
 async fn propose(backend: &impl RegistryBackend, operation: InternalOperation) -> AdapterResult<Reply> {
-    backend.look(Consistency::Local, Registry::check_internal_operations).await??;
     backend.roomraft_propose_internal(Sealed, operation).await
 }
 
@@ -59,8 +57,7 @@ fn with_wall_time(backend: &impl RegistryBackend, mut stored: StoredCall) -> Sto
 #[async_trait]
 impl<B: RegistryBackend> InternalRegistry for B {
     async fn takes_writes(&self) -> AdapterResult<bool> {
-        let has_format = self.look(Consistency::Local, Registry::check_internal_operations).await?.is_ok();
-        Ok(has_format && self.roomraft_backend_support(Sealed) == Support::BuiltIn)
+        Ok(self.roomraft_backend_support(Sealed) == Support::BuiltIn)
     }
 
     fn recipients(&self) -> Option<&Recipients> {
@@ -86,12 +83,7 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     async fn claim_calls(&self, service: &RoomId, places: CallPlaces) -> AdapterResult<Vec<StoredCall>> {
-        let operation = if self.look(Consistency::Local, Registry::format).await? >= Format::Ninth {
-            InternalOperation::ClaimCallsFor(service.clone(), places)
-        } else {
-            InternalOperation::ClaimCalls(service.clone(), places.all)
-        };
-        let claim = outcome::epoch(propose(self, operation).await?)?;
+        let claim = outcome::epoch(propose(self, InternalOperation::ClaimCallsFor(service.clone(), places)).await?)?;
         let calls = self.look(wait_until_applied(self, claim).await?, |registry| registry.claimed_calls(claim)).await?;
         Ok(calls.into_iter().map(|stored| with_wall_time(self, stored)).collect())
     }
@@ -141,6 +133,7 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     async fn store_endings(&self, new: NewEndings) -> AdapterResult<()> {
+        // A node of 0.1.11 would stop at this entry.
         self.look(Consistency::Local, Registry::check_endings).await??;
         outcome::done(propose(self, InternalOperation::StoreEndings(new)).await?)
     }
@@ -327,10 +320,6 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     async fn set_room_used(&self, room: &RoomEpoch) -> AdapterResult<()> {
-        if !self.takes_writes().await? {
-            // A lagging node may not know the format yet, and a refusal would leave a used room to be removed.
-            self.view(Consistency::Linearizable).await?;
-        }
         outcome::done(propose(self, InternalOperation::SetRoomUsed(room.clone())).await?)
     }
 }

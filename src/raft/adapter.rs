@@ -36,7 +36,7 @@ use crate::{
     util::boxed::boxed,
 };
 
-/// How long startup waits for the cluster to upgrade its data format. Members on an older release block the upgrade.
+/// How long startup waits for the cluster to upgrade its data format. Members of the last release block the upgrade.
 const FORMAT_WAIT: Duration = Duration::from_secs(1);
 /// Time between two warnings while the data directory is being opened.
 const OPENING_WARNING_EVERY: Duration = Duration::from_secs(5);
@@ -128,7 +128,8 @@ impl RaftAdapter {
     }
 
     /// Keeps this node from raising the cluster's data format above `format_max`. Set on every node, it allows a rollback
-    /// to an older release even after all nodes were updated. It never lowers the format.
+    /// to the last release even after all nodes were updated. It never lowers the format. `connect` refuses a format
+    /// below that of the last release.
     #[must_use]
     pub fn with_format_max(self, format_max: Format) -> Self {
         Self { format_max, ..self }
@@ -194,8 +195,8 @@ impl RaftAdapter {
     /// when its lease ends, as after any crash. If it returns with its data directory, it joins again.
     ///
     /// # Errors
-    /// A human-readable reason: there is no quorum, the member answers this node or the leader, or the leader's release
-    /// cannot remove members. If the quorum is lost during the call, the outcome is unknown: try again.
+    /// A human-readable reason: there is no quorum, or the member answers this node or the leader. If the quorum is lost
+    /// during the call, the outcome is unknown: try again.
     pub async fn remove_member(&self, name: &str) -> Result<bool, String> {
         let node = self.running().ok_or("this node has not started yet: try again shortly")?;
         // This also brings the node's list of members up to date.
@@ -511,6 +512,10 @@ impl RegistryBackend for RaftAdapter {
         RaftAdapter,
         async fn open(&self) -> AdapterResult<()> {
             CALL_MAX.check(self.options.call_max).map_err(AdapterError::Startup)?;
+            if self.format_max < Format::OLDEST_IN_USE {
+                let oldest = Format::OLDEST_IN_USE;
+                return Err(AdapterError::Startup(format!("give `with_format_max` at least `Format::{oldest:?}`")));
+            }
             let _changing = self.changing.lock().await;
             if self.is_open() {
                 let failure = self.running().and_then(|node| node.fatal().now_or_never());
@@ -552,7 +557,7 @@ impl RegistryBackend for RaftAdapter {
         },
         async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
             match self.calls()?.heartbeat(server).await? {
-                Renewal::Granted(length) => Ok(lease_of(length.unwrap_or(self.options.node.lease))),
+                Renewal::Granted(length) => Ok(lease_of(length)),
                 Renewal::Over(Reply::Fenced { present }) => Err(AdapterError::Fenced { present }),
                 Renewal::Over(Reply::Rejected(rejection)) => Err(rejection.into()),
                 Renewal::Over(other) => {

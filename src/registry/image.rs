@@ -16,6 +16,7 @@ use super::{
     effects::Effects,
     endings::EndingRecord,
     idempotency::KeyRecord,
+    migration,
     proposers::Proposer,
     records::{Leaving, Room, RoomNumber, Server},
     sleep_rules::SleepingType,
@@ -88,35 +89,11 @@ pub enum ImageError {
 struct HeaderImage {
     now_ms: u64,
     last_index: u64,
-}
-
-/// Stored layout of the header in [`Format::Second`].
-#[derive(Serialize, Deserialize)]
-struct HeaderImage2 {
-    first: HeaderImage,
     format: Format,
-}
-
-/// Stored layout of the header since [`Format::Third`].
-#[derive(Serialize, Deserialize)]
-struct HeaderImage3 {
-    second: HeaderImage2,
     lease_max_ms: u64,
-}
-
-/// Stored layout of the header since [`Format::Eighth`].
-#[derive(Serialize, Deserialize)]
-struct HeaderImage8 {
-    third: HeaderImage3,
     sleeping_types: OrdMap<RoomType, SleepingType>,
     quota: Option<StoreQuota>,
     end_service: Option<RoomId>,
-}
-
-/// Stored layout of the header since [`Format::Ninth`].
-#[derive(Serialize, Deserialize)]
-struct HeaderImage9 {
-    eighth: HeaderImage8,
     wall_lead_ms: i64,
 }
 
@@ -132,12 +109,6 @@ enum PrivateImage {
 struct ServerImage {
     registration: ServerRegistration,
     offline_at: u64,
-}
-
-/// Stored layout of a server since [`Format::Second`].
-#[derive(Serialize, Deserialize)]
-struct ServerImage2 {
-    first: ServerImage,
     leaving: Option<Leaving>,
 }
 
@@ -150,19 +121,7 @@ struct RoomImage {
     last_server: Option<ServerId>,
     lived: bool,
     snapshot: Option<SnapshotMeta>,
-}
-
-/// Stored layout of a room since [`Format::Second`].
-#[derive(Serialize, Deserialize)]
-struct RoomImage2 {
-    first: RoomImage,
     failure: Option<StoredFailure>,
-}
-
-/// Stored layout of a room since [`Format::Eighth`].
-#[derive(Serialize, Deserialize)]
-struct RoomImage8 {
-    second: RoomImage2,
     details: RoomDetails,
 }
 
@@ -194,23 +153,17 @@ impl Registry {
 
     /// Returns the header record, which changes with every command.
     pub fn header(&self) -> Record {
-        let first = HeaderImage { now_ms: self.now_ms, last_index: self.last_index };
-        let third =
-            HeaderImage3 { second: HeaderImage2 { first, format: self.format }, lease_max_ms: self.lease_max_ms };
-        let eighth = |third| HeaderImage8 {
-            third,
+        let header = HeaderImage {
+            now_ms: self.now_ms,
+            last_index: self.last_index,
+            format: self.format,
+            lease_max_ms: self.lease_max_ms,
             sleeping_types: self.sleeping_types.clone(),
             quota: self.quota,
             end_service: self.backlog.end_service.clone(),
+            wall_lead_ms: self.wall_lead_ms,
         };
-        let value = match self.format {
-            Format::First => encode(&third.second.first),
-            Format::Second => encode_as(SECOND, &third.second),
-            format if format < Format::Eighth => encode_as(THIRD, &third),
-            Format::Eighth => encode_as(EIGHTH, &eighth(third)),
-            _ => encode_as(NINTH, &HeaderImage9 { eighth: eighth(third), wall_lead_ms: self.wall_lead_ms }),
-        };
-        Record { kind: RecordKind::Header, key: Vec::new(), value }
+        Record { kind: RecordKind::Header, key: Vec::new(), value: encode_as(HEADER, &header) }
     }
 
     /// Returns the kind, key and new value that a store must write for `change`. A value of `None` means deletion.
@@ -252,11 +205,11 @@ impl Registry {
         let mut header = None;
         let mut rooms = Vec::new();
         let mut seats = Vec::new();
-        for record in records {
+        for record in records.into_iter().map(migration::in_newest_layout) {
             match record.kind {
                 RecordKind::Header if !record.key.is_empty() => registry.restore_private(&record)?,
                 RecordKind::Header if header.is_some() => return Err(ImageError::Twice(RecordKind::Header)),
-                RecordKind::Header => header = Some(decode_header(&record)?),
+                RecordKind::Header => header = Some(decode_as(HEADER, &record)?),
                 RecordKind::Server => registry.restore_server(&mut effects, &record)?,
                 RecordKind::Room => rooms.push(record),
                 RecordKind::Seat => seats.push(record),
@@ -264,30 +217,24 @@ impl Registry {
                 RecordKind::Proposer => registry.restore_proposer(&record)?,
             }
         }
-        let HeaderImage9 { eighth: header, wall_lead_ms } = header.ok_or(ImageError::HeaderMissing)?;
-        registry.wall_lead_ms = wall_lead_ms;
+        let header: HeaderImage = header.ok_or(ImageError::HeaderMissing)?;
+        registry.wall_lead_ms = header.wall_lead_ms;
         registry.sleeping_types = header.sleeping_types;
         registry.quota = header.quota;
         registry.backlog.end_service = header.end_service;
         rooms.iter().try_for_each(|record| registry.restore_room(&mut effects, record))?;
         seats.iter().try_for_each(|record| registry.restore_seat(&mut effects, record))?;
-        let HeaderImage3 { second: HeaderImage2 { first, format }, lease_max_ms } = header.third;
-        registry.now_ms = first.now_ms;
-        registry.last_index = first.last_index;
-        registry.format = format;
-        registry.lease_max_ms = lease_max_ms;
+        registry.now_ms = header.now_ms;
+        registry.last_index = header.last_index;
+        registry.format = header.format;
+        registry.lease_max_ms = header.lease_max_ms;
         let leaving = registry.servers.values().filter(|server| server.leaving.is_some());
         registry.leaving = leaving.map(|server| server.registration.server_id.clone()).collect();
         Ok(registry)
     }
 
     fn restore_server(&mut self, effects: &mut Effects, record: &Record) -> Result<(), ImageError> {
-        let ServerImage2 { first: ServerImage { registration, offline_at }, leaving } =
-            if version(record) == Some(SECOND) {
-                decode_as(SECOND, record)?
-            } else {
-                ServerImage2 { first: decode(record)?, leaving: None }
-            };
+        let ServerImage { registration, offline_at, leaving } = decode_as(SERVER, record)?;
         expect_key(record, registration.server_id.as_str().as_bytes())?;
         if self.servers.contains_key(&registration.server_id) {
             return Err(ImageError::Twice(record.kind));
@@ -297,8 +244,8 @@ impl Registry {
     }
 
     fn restore_room(&mut self, effects: &mut Effects, record: &Record) -> Result<(), ImageError> {
-        let RoomImage8 { second: RoomImage2 { first: image, failure }, details } = decode_room(record)?;
-        let failure = failure.map(|StoredFailure(attempts, reason, release, tried)| RoomFailure {
+        let image: RoomImage = decode_as(ROOM, record)?;
+        let failure = image.failure.map(|StoredFailure(attempts, reason, release, tried)| RoomFailure {
             attempts,
             reason,
             release,
@@ -327,7 +274,7 @@ impl Registry {
             last_server: image.last_server,
             lived: image.lived,
             snapshot: image.snapshot,
-            details,
+            details: image.details,
             seats: OrdMap::new(),
         };
         self.insert_room(effects, room);
@@ -365,7 +312,7 @@ impl Registry {
         if self.private_record(&id).is_some() {
             return Err(ImageError::Twice(record.kind));
         }
-        match decode_as(EIGHTH, record)? {
+        match decode_as(PRIVATE, record)? {
             PrivateImage::Call(call) => {
                 expect_key(record, call.stored.call.id.as_bytes())?;
                 self.backlog.put(Arc::unwrap_or_clone(call));
@@ -405,7 +352,7 @@ impl Registry {
         let call = self.backlog.calls.get(id).cloned().map(PrivateImage::Call);
         let key = || self.keys.records.get(id).cloned().map(PrivateImage::Key);
         let ending = || self.endings.records.get(id).cloned().map(PrivateImage::Ending);
-        let value = encode_as(EIGHTH, &call.or_else(key).or_else(ending)?);
+        let value = encode_as(PRIVATE, &call.or_else(key).or_else(ending)?);
         Some(Record { kind: RecordKind::Header, key: id.as_bytes().to_vec(), value })
     }
 
@@ -413,19 +360,17 @@ impl Registry {
         let registration =
             ServerRegistration { room_count: 0, player_count: 0, seat_count: 0, ..server.registration.clone() };
         let key = registration.server_id.as_str().as_bytes().to_vec();
-        let first = ServerImage { registration, offline_at: server.offline_at };
-        let value = match self.format {
-            Format::First => encode(&first),
-            _ => encode_as(SECOND, &ServerImage2 { first, leaving: server.leaving.clone() }),
-        };
-        Record { kind: RecordKind::Server, key, value }
+        let image = ServerImage { registration, offline_at: server.offline_at, leaving: server.leaving.clone() };
+        Record { kind: RecordKind::Server, key, value: encode_as(SERVER, &image) }
     }
 
     fn room_record_image(&self, room: &Room) -> Record {
         let registration = RoomRegistration { player_count: 0, seat_count: 0, ..room.registration.clone() };
         let key = registration.room_id.as_str().as_bytes().to_vec();
         let failure = registration.failure.clone();
-        let first = RoomImage {
+        let stored =
+            |failure: RoomFailure| StoredFailure(failure.attempts, failure.reason, failure.release, failure.tried);
+        let image = RoomImage {
             number: room.number,
             registration,
             grace_ms: room.grace_ms,
@@ -433,16 +378,10 @@ impl Registry {
             last_server: room.last_server.clone(),
             lived: room.lived,
             snapshot: room.snapshot.clone(),
+            failure: failure.map(stored),
+            details: room.details.clone(),
         };
-        let stored =
-            |failure: RoomFailure| StoredFailure(failure.attempts, failure.reason, failure.release, failure.tried);
-        let second = RoomImage2 { first, failure: failure.map(stored) };
-        let value = match self.format {
-            Format::First => encode(&second.first),
-            format if format < Format::Eighth => encode_as(SECOND, &second),
-            _ => encode_as(EIGHTH, &RoomImage8 { second, details: room.details.clone() }),
-        };
-        Record { kind: RecordKind::Room, key, value }
+        Record { kind: RecordKind::Room, key, value: encode_as(ROOM, &image) }
     }
 }
 
@@ -480,58 +419,19 @@ fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     codec::encode(value).expect("records are plain data")
 }
 
-/// Version byte of records whose layout changed in [`Format::Second`]. Records in the first layout remain readable.
-const SECOND: u8 = 2;
-/// Version byte of records whose layout changed in [`Format::Third`].
-const THIRD: u8 = 3;
-/// Version byte of records whose layout changed in [`Format::Eighth`].
-const EIGHTH: u8 = 8;
-/// Version byte of records whose layout changed in [`Format::Ninth`].
-const NINTH: u8 = 9;
+// A record's version byte is the format in which its layout last changed.
+const HEADER: u8 = 9;
+const SERVER: u8 = 2;
+const ROOM: u8 = 8;
+const PRIVATE: u8 = 8;
 
 #[expect(clippy::expect_used, reason = "as for `encode`")]
 fn encode_as<T: Serialize>(version: u8, value: &T) -> Vec<u8> {
     codec::encode_version(version, value).expect("records are plain data")
 }
 
-fn version(record: &Record) -> Option<u8> {
-    codec::version_of(&record.value)
-}
-
 fn decode_as<T: DeserializeOwned>(version: u8, record: &Record) -> Result<T, ImageError> {
     codec::decode_version(version, &record.value).map_err(|source| ImageError::Malformed { kind: record.kind, source })
-}
-
-fn decode_header(record: &Record) -> Result<HeaderImage9, ImageError> {
-    let eighth = match version(record) {
-        Some(NINTH) => return decode_as(NINTH, record),
-        Some(EIGHTH) => decode_as(EIGHTH, record)?,
-        _ => HeaderImage8 {
-            third: decode_older_header(record)?,
-            sleeping_types: OrdMap::new(),
-            quota: None,
-            end_service: None,
-        },
-    };
-    Ok(HeaderImage9 { eighth, wall_lead_ms: 0 })
-}
-
-fn decode_older_header(record: &Record) -> Result<HeaderImage3, ImageError> {
-    let second = match version(record) {
-        Some(THIRD) => return decode_as(THIRD, record),
-        Some(SECOND) => decode_as(SECOND, record)?,
-        _ => HeaderImage2 { first: decode(record)?, format: Format::First },
-    };
-    Ok(HeaderImage3 { second, lease_max_ms: 0 })
-}
-
-fn decode_room(record: &Record) -> Result<RoomImage8, ImageError> {
-    let second = match version(record) {
-        Some(EIGHTH) => return decode_as(EIGHTH, record),
-        Some(SECOND) => decode_as(SECOND, record)?,
-        _ => RoomImage2 { first: decode(record)?, failure: None },
-    };
-    Ok(RoomImage8 { second, details: RoomDetails::default() })
 }
 
 fn decode<T: DeserializeOwned>(record: &Record) -> Result<T, ImageError> {

@@ -53,7 +53,7 @@ pub enum InternalOperation {
     AddCalls(Vec<StoredCall>),
     /// Removes a room like [`Operation::UnregisterRoom`], and adds the room's last calls.
     EndRoom(RoomEpoch, String, Vec<StoredCall>),
-    /// Claims up to this many due calls of a service.
+    /// Claims up to this many due calls of a service. Only in logs of data format 8.
     ClaimCalls(RoomId, u32),
     /// Changes calls of a service.
     UpdateCalls(RoomId, Vec<CallUpdate>),
@@ -61,7 +61,7 @@ pub enum InternalOperation {
     ReportRoomEnds(Option<RoomId>),
     /// Stores a plan or a response under the hash of an idempotency key.
     StoreKey(Arc<str>, KeyEntry),
-    /// Claims calls of a service, and prefers first attempts. Needs data format 9.
+    /// Claims calls of a service, and prefers first attempts.
     ClaimCallsFor(RoomId, CallPlaces),
     /// Stores the last packets of players who have missed the end of their seat. Needs data format 10.
     StoreEndings(NewEndings),
@@ -98,14 +98,10 @@ impl AnyCommand {
 }
 
 impl Registry {
-    /// Fails unless the data format allows internal operations.
-    pub(crate) fn check_internal_operations(&self) -> Result<(), Rejection> {
-        let problem = "this needs data format 8: update all nodes, and remove ROOMRAFT_FORMAT_MAX";
-        if self.format >= Format::Eighth { Ok(()) } else { Err(Rejection::Invalid(problem.to_owned())) }
-    }
-
     fn operate_internal(&mut self, effects: &mut Effects, operation: &InternalOperation) -> Outcome {
-        self.check_internal_operations()?;
+        if self.format < Format::Eighth {
+            return Err(Rejection::Invalid("this needs data format 8".to_owned()).into());
+        }
         match operation {
             InternalOperation::ImportRoom { import, version, bytes } => {
                 self.import_room(effects, import, *version, bytes)

@@ -32,6 +32,7 @@ mod index;
 pub(crate) mod internal;
 pub(crate) mod limits;
 mod locks;
+mod migration;
 mod offers;
 mod ownership;
 mod placement;

@@ -16,7 +16,7 @@ use crate::{
         refusal::refusal,
     },
     model::{
-        Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatId, SeatRequest, SeatState, SeatTarget,
+        Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatId, SeatRequest, SeatTarget,
     },
     room::{JoinError, entry::token::SessionToken},
 };
@@ -80,12 +80,8 @@ impl DistributedRoomManager {
             self.parts.groups.seats.take_seats(&seats.iter().map(request).collect::<Vec<_>>()).await;
         let error = match (failure, grants.last()) {
             (Some(error), _) => refusal(error),
-            (None, Some(last)) if grants.iter().all(|grant| grant.seat.state == SeatState::Held) => {
-                return Ok(last.room.clone());
-            }
-            (None, _) => JoinError::Unavailable(
-                "matches need data format 6: update all nodes, and remove ROOMRAFT_FORMAT_MAX".to_owned(),
-            ),
+            (None, Some(last)) => return Ok(last.room.clone()),
+            (None, None) => JoinError::Unavailable("a match needs a player".to_owned()),
         };
         self.parts.groups.seats.free_unused_seats(&grants).await;
         Err(error)

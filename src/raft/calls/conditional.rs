@@ -21,7 +21,7 @@ use crate::{
     adapter::{AdapterError, AdapterResult, EventHub, owner_of},
     model::{DistributedEvent, NodeId, RoomId, ServerId, ServerStatus},
     raft::storage::state::shared_registry::SharedRegistry,
-    registry::{Format, Registry},
+    registry::Registry,
 };
 
 /// A room's owner by this node's registry, which may be stale.
@@ -42,9 +42,8 @@ pub(super) enum Finding {
 }
 
 impl PresumedOwner {
-    /// `None` also while a member may be too old for conditional messages.
     pub(super) fn of(registry: &Registry, room_id: &RoomId) -> Option<Self> {
-        let owner = owner_of(registry, room_id).ok().filter(|_| registry.format() >= Format::Ninth)?;
+        let owner = owner_of(registry, room_id).ok()?;
         Some(Self { room: room_id.clone(), server_id: owner.server_id.clone(), node_id: owner.node_id })
     }
 
@@ -121,34 +120,8 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::{
-        model::{Epoch, NewRoom, NewServer, RoomTypeSpec, ServerEpoch},
-        registry::{Command, Operation},
-    };
 
     const LATE: Duration = Duration::from_secs(1);
-
-    #[test]
-    fn no_owner_is_presumed_before_every_member_is_updated() {
-        let server_id = ServerId::new("s1").unwrap();
-        let room_id = RoomId::new("hall").unwrap();
-        let room = NewRoom::new("arena".parse().unwrap(), RoomTypeSpec::default());
-        let operations = [
-            Operation::RegisterServer(NewServer::new(server_id.clone(), "127.0.0.1".to_owned(), 4000)),
-            Operation::RegisterRoom {
-                server: ServerEpoch { server_id, epoch: Epoch(1) },
-                room: NewRoom { room_id: Some(room_id.clone()), ..room },
-            },
-            Operation::RaiseFormat(Format::Eighth),
-            Operation::RaiseFormat(Format::Ninth),
-        ];
-        let mut registry = Registry::default();
-        let is_presumed = operations.map(|operation| {
-            registry.apply(&Command { time_ms: 1, id: None, operation });
-            PresumedOwner::of(&registry, &room_id).is_some()
-        });
-        assert_eq!(is_presumed, [false, false, false, true]);
-    }
 
     /// Gives a verdict after `delay`. Returns the outcome, and whether the caller still took the verdict.
     async fn after(delay: Duration, given: Option<bool>, finding: Option<Finding>) -> (Option<bool>, bool) {

@@ -57,7 +57,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_announce_the_newest_format() {
+    fn nodes_announce_the_formats_of_the_registry() {
         assert_eq!(Format::NEWEST.number(), crate::quic::FORMAT_MAX);
+        assert_eq!(Format::OLDEST_IN_USE.number(), crate::quic::FORMAT_MIN);
     }
 }

@@ -23,7 +23,6 @@ use crate::{
         storage::{RaftHandle, state::shared_registry::SharedRegistry},
         types::NodeNumber,
     },
-    registry::Reply,
     util::boxed::boxed,
 };
 
@@ -61,8 +60,7 @@ impl PeerHandler for RequestHandler {
                     Err(refusal) => ApplicationResponse::Refused(refusal),
                 },
                 ApplicationRequest::Heartbeat(server) => match self.leases.heartbeat(&server).await {
-                    Ok(Renewal::Granted(Some(length))) => ApplicationResponse::Lease(millis(length)),
-                    Ok(Renewal::Granted(None)) => ApplicationResponse::Replies(vec![Reply::Done]),
+                    Ok(Renewal::Granted(length)) => ApplicationResponse::Lease(millis(length)),
                     Ok(Renewal::Over(reply)) => ApplicationResponse::Replies(vec![reply]),
                     Err(refusal) => ApplicationResponse::Refused(refusal),
                 },

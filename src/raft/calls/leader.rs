@@ -115,6 +115,14 @@ impl Leader {
             return Err(ApplicationRefusal::NotReady("no quorum answers".to_owned()));
         }
         let term = self.ready_term().await?;
+        // A new cluster has the first format too. No member is asked, since nodes that lack the raised one are refused.
+        if let Some(migration) = self.registry.read(Registry::migration) {
+            self.write(term, batch_of(&[migration])?).await?;
+        }
+        self.write(term, batch).await
+    }
+
+    async fn write(&self, term: u64, batch: Batch) -> Result<Vec<Reply>, ApplicationRefusal> {
         let (responder, outcome) = ProgressResponder::complete_only();
         // Accept the write only in the current term. Cluster time can fall back at an election, so in a later term the
         // batch's timestamp could lie in the future.
@@ -161,9 +169,7 @@ impl Leader {
         &self,
         operations: Vec<Operation>,
     ) -> Result<Vec<Reply>, ApplicationRefusal> {
-        let proposals = operations.iter().map(Proposal::new).collect::<Result<Vec<_>, _>>();
-        let batch = proposals.and_then(|proposals| Batch::new(&proposals));
-        self.propose(batch.map_err(|error| ApplicationRefusal::NotReady(error.to_string()))?).await
+        self.propose(batch_of(&operations)?).await
     }
 
     /// Confirms leadership with a new round of heartbeats. Returns a read index that covers every entry committed
@@ -175,4 +181,10 @@ impl Leader {
         let confirmed = self.heartbeats.confirm(urgency).await;
         confirmed.ok_or_else(|| ApplicationRefusal::NotReady("no quorum answers".to_owned()))
     }
+}
+
+fn batch_of(operations: &[Operation]) -> Result<Batch, ApplicationRefusal> {
+    let proposals = operations.iter().map(Proposal::new).collect::<Result<Vec<_>, _>>();
+    let batch = proposals.and_then(|proposals| Batch::new(&proposals));
+    batch.map_err(|error| ApplicationRefusal::NotReady(error.to_string()))
 }

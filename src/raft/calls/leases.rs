@@ -33,7 +33,7 @@ use crate::{
         timing::Timing,
         types::NodeNumber,
     },
-    registry::{Format, Operation, Registry, Rejection, Reply},
+    registry::{Operation, Registry, Rejection, Reply},
     util::{gather::Gather, task::boxed},
 };
 
@@ -51,9 +51,8 @@ const STAMP_AGE_MAX_MS: u64 = 10_000;
 /// The leader's answer to a heartbeat.
 #[derive(Debug)]
 pub(in crate::raft) enum Renewal {
-    /// The lease is renewed for this long, counted from when the heartbeat was sent. The length is `None` while the
-    /// cluster uses an older format; all nodes must then be configured with the same length.
-    Granted(Option<Duration>),
+    /// The lease is renewed for this long, counted from when the heartbeat was sent.
+    Granted(Duration),
     /// The registration is no longer valid. The reply contains the reason.
     Over(Reply),
 }
@@ -107,11 +106,11 @@ impl Leases {
         if let Some(refusal) = refusal {
             return Ok(Renewal::Over(refusal));
         }
-        if limit.is_some_and(|limit| limit.is_zero()) {
+        if limit.is_zero() {
             return Err(ApplicationRefusal::NotReady("the members have not agreed on leases yet".to_owned()));
         }
         if watch.renew(server, arrived, seen_ms) {
-            return Ok(Renewal::Granted(limit.map(|limit| watch.granted(limit))));
+            return Ok(Renewal::Granted(watch.granted(limit)));
         }
         Err(ApplicationRefusal::NotReady(format!("the lease of {} has ended", server.server_id)))
     }
@@ -181,18 +180,15 @@ impl Leases {
             let alive: BTreeSet<ServerEpoch> = alive.map(ServerRegistration::server_epoch).gather();
             (alive, needs_tick(registry, now_ms), lease_limit(registry))
         });
-        if let Some(limit) = limit {
-            watch.adapt(term, self.timing.current().lease, limit, boot);
-        }
+        watch.adapt(term, self.timing.current().lease, limit, boot);
         let length = watch.length();
         let reason = || format!("no heartbeat within its lease of {} ms", length.as_millis());
-        let ended = watch.check(term, boot, answered, limit.unwrap_or(length), alive).into_iter();
+        let ended = watch.check(term, boot, answered, limit, alive).into_iter();
         let expired = ended.map(|server| Operation::ExpireServer { server, reason: reason() });
         let witnessed = watch.witnessed().into_iter();
         let expired =
             expired.chain(witnessed.map(|server| Operation::ExpireServer { server, reason: WITNESSED.into() }));
-        let limit = limit.and_then(|limit| watch.next_limit(limit, boot));
-        let limited = limit.map(|limit| Operation::LimitLeases { lease_ms: millis(limit) });
+        let limited = watch.next_limit(limit, boot).map(|limit| Operation::LimitLeases { lease_ms: millis(limit) });
         expired.chain(limited).chain(tick.then_some(Operation::Tick)).collect()
     }
 
@@ -218,10 +214,9 @@ fn needs_tick(registry: &Registry, now_ms: u64) -> bool {
     registry.next_deadline().is_some_and(|deadline| deadline.min(next_stamp_ms) <= now_ms)
 }
 
-/// The longest lease that a leader may grant. Zero until a limit is committed; `None` if the cluster's format is too
-/// old to store one.
-fn lease_limit(registry: &Registry) -> Option<Duration> {
-    (registry.format() >= Format::Third).then(|| Duration::from_millis(registry.lease_max_ms()))
+/// The longest lease that a leader may grant. Zero until a limit is committed.
+fn lease_limit(registry: &Registry) -> Duration {
+    Duration::from_millis(registry.lease_max_ms())
 }
 
 /// Returns the rejection to send if `server` is not registered with this epoch.

@@ -202,7 +202,7 @@ impl RaftCalls {
     pub(in crate::raft) async fn wait_for_format(&self, format: Format, limit: Duration) {
         let registry = self.registry();
         let is_reached = |_: &_| registry.read(Registry::format) >= format;
-        // A timeout is harmless: the node also works with an older format.
+        // A timeout is harmless: a member of the last release, or a dead one, holds the newest format back.
         let _ = self.shared.node.raft().wait(Some(limit)).metrics(is_reached, "the data format").await;
     }
 
@@ -451,8 +451,7 @@ impl RaftCalls {
 /// Extracts the lease renewal from a leader's response. Returns any other response as the error.
 fn renewal_of(response: ApplicationResponse) -> Result<Renewal, ApplicationResponse> {
     match response {
-        ApplicationResponse::Lease(length_ms) => Ok(Renewal::Granted(Some(Duration::from_millis(length_ms)))),
-        ApplicationResponse::Replies(replies) if replies == [Reply::Done] => Ok(Renewal::Granted(None)),
+        ApplicationResponse::Lease(length_ms) => Ok(Renewal::Granted(Duration::from_millis(length_ms))),
         ApplicationResponse::Replies(mut replies) if replies.len() == 1 => Ok(Renewal::Over(replies.remove(0))),
         other => Err(other),
     }

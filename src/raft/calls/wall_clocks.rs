@@ -12,7 +12,6 @@ use crate::{
         peers::messages::{ApplicationRequest, ApplicationResponse},
         types::NodeNumber,
     },
-    registry::{Format, Registry},
     util::task::boxed,
 };
 
@@ -27,9 +26,6 @@ pub(in crate::raft) fn ask_voters(node: &RaftNode) -> Vec<ClockRequest<'static>>
 }
 
 async fn ask(node: RaftNode, voter: NodeNumber) -> Option<ClockReading> {
-    if node.registry().read(Registry::format) < Format::Eighth {
-        return None;
-    }
     match node.ask(voter, ApplicationRequest::WallClock, ANSWER_MAX).await {
         Ok(ApplicationResponse::WallClock(reading)) => reading,
         _ => None,

@@ -7,7 +7,7 @@
 //! | the log lacks an acknowledged entry | `service`, in each of openraft's heartbeats |
 //! | a command is rejected as superseded | `adapter` |
 //!
-//! The last two checks also work with members on an older release. If a check times out, the node is admitted.
+//! If a check times out, the node is admitted.
 
 use std::{collections::BTreeSet, io, path::Path, sync::Arc, time::Duration};
 
@@ -165,7 +165,6 @@ impl Admission {
             let request = PeerRequest::Introduce(introduction.clone());
             match self.links.ask(&self.links.address_of(node, &listed), Some(node), request, QUORUM_TIMEOUT).await {
                 Ok(PeerResponse::Introduced(known)) => return (node, known),
-                Err(error) if error.is_unknown_request() => return (node, KnownProcesses::default()),
                 _ => sleep(RETRY_PAUSE).await,
             }
         }

@@ -55,8 +55,7 @@ impl Duplicates {
     }
 
     /// Rejects an address change while the member still responds at its old address. This catches a duplicate process
-    /// on an older release, which sends no [`Introduction`]. The duplicate receives no log entries, but can still
-    /// propose commands.
+    /// that was admitted because its [`Introduction`] has timed out.
     pub(super) async fn check_join(&self, from: &Hello, request: &JoinRequest) -> Result<(), String> {
         if let Some(known) = self.address_of(request.node).filter(|known| *known != request.address)
             && self.is_connected(&known)
@@ -78,13 +77,8 @@ impl Duplicates {
         } else {
             CONNECT_TIMEOUT + self.timing.current().round_trip * 3
         };
-        match self.links.ask(known, Some(node), PeerRequest::Process, timeout).await {
-            Ok(response) => matches!(response, PeerResponse::Process(process) if process != new.process),
-            // Only an older version replies with "unknown request", so the responder is not the process that has just
-            // introduced itself. An older version sends this error without checking the node id. So request the
-            // responder's status to verify its node id.
-            Err(error) => error.is_unknown_request() && self.status(node, known).await.is_some(),
-        }
+        let answer = self.links.ask(known, Some(node), PeerRequest::Process, timeout).await;
+        matches!(answer, Ok(PeerResponse::Process(process)) if process != new.process)
     }
 
     async fn status(&self, node: NodeNumber, address: &str) -> Option<Member> {

@@ -5,18 +5,15 @@ const MIB: u64 = 1024 * 1024;
 const CHECKPOINT_EVERY: u64 = 32 * MIB;
 /// The log that is kept while no member lags. Every start reads it.
 const KEPT: u64 = 16 * MIB;
-/// How far the rooms in a full snapshot may exceed 1.5 times the current ones.
-const SPARE: u64 = 16 * MIB;
 
 /// The sizes on a node's disk, in bytes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Sizes {
     /// The setting `log_bytes`.
     pub(super) setting: u64,
-    pub(super) has_checkpoints: bool,
     pub(super) snapshot: u64,
-    /// The part of `snapshot` that is room snapshots.
-    pub(super) snapshot_rooms: u64,
+    /// Whether the snapshot is one of old data, which has a second copy of each room.
+    pub(super) is_snapshot_full: bool,
     pub(super) rooms: u64,
     pub(super) free: u64,
 }
@@ -25,12 +22,7 @@ impl Sizes {
     /// Whether a snapshot is due once the log has `grown` since the last one. Waiting for at least the snapshot's size
     /// keeps the cost of snapshots proportional to the write volume.
     pub(super) fn is_snapshot_due(self, grown: u64) -> bool {
-        let (every, rooms_max) = if self.has_checkpoints {
-            (self.setting.min(CHECKPOINT_EVERY), 0)
-        } else {
-            (self.setting, self.rooms + self.rooms / 2 + SPARE)
-        };
-        grown > self.fit(every).max(self.snapshot) || self.snapshot_rooms > rooms_max
+        grown > self.fit(self.setting.min(CHECKPOINT_EVERY)).max(self.snapshot) || self.is_snapshot_full
     }
 
     /// Returns how much of the log's end is not purged.
@@ -41,7 +33,7 @@ impl Sizes {
     /// Returns how much of the log is kept at most for a member that is catching up. With less than the state's size,
     /// one transfer of a snapshot could follow another for ever.
     pub(super) fn kept_for_catching_up(self) -> u64 {
-        2 * self.fit(self.setting.max(self.rooms + self.snapshot - self.snapshot_rooms))
+        2 * self.fit(self.setting.max(self.rooms + self.snapshot))
     }
 
     /// Scales a limit down on a disk that is nearly full.
@@ -56,13 +48,11 @@ mod tests {
 
     const LARGE: Sizes = Sizes {
         setting: 128 * MIB,
-        has_checkpoints: true,
         snapshot: 5 * MIB,
-        snapshot_rooms: 0,
+        is_snapshot_full: false,
         rooms: 995 * MIB,
         free: u64::MAX,
     };
-    const FULL: Sizes = Sizes { has_checkpoints: false, snapshot: 1000 * MIB, snapshot_rooms: 995 * MIB, ..LARGE };
 
     fn due_after(sizes: Sizes) -> Option<u64> {
         (0..2000).find(|mebibytes| sizes.is_snapshot_due(mebibytes * MIB + 1))
@@ -73,13 +63,11 @@ mod tests {
         assert_eq!(due_after(LARGE), Some(32));
         assert_eq!(due_after(Sizes { setting: 8 * MIB, ..LARGE }), Some(8));
         assert_eq!(due_after(Sizes { snapshot: 300 * MIB, ..LARGE }), Some(300));
-        assert_eq!(due_after(FULL), Some(1000));
     }
 
     #[test]
-    fn full_snapshot_is_replaced_when_the_state_shrinks_or_checkpoints_begin() {
-        assert_eq!(due_after(Sizes { rooms: 600 * MIB, ..FULL }), Some(0));
-        assert_eq!(due_after(Sizes { has_checkpoints: true, ..FULL }), Some(0));
+    fn full_snapshot_is_replaced_at_once() {
+        assert_eq!(due_after(Sizes { is_snapshot_full: true, ..LARGE }), Some(0));
     }
 
     #[test]

@@ -204,11 +204,8 @@ impl Service {
     ) -> Served {
         let mut answers = std::pin::pin!(self.raft.stream_append(requests));
         while let Some(answer) = answers.next().await {
-            let answer: Answer<AppendAnswer> = match answer {
-                Ok(answer) if self.registry.has_conflict_hints() => Ok(answer.into()),
-                Ok(answer) => Ok(AppendAnswer::from(answer).without_hint()),
-                Err(fatal) => Err(StreamRefusal::NotReady(text(fatal))),
-            };
+            let answer: Answer<AppendAnswer> =
+                answer.map(AppendAnswer::from).map_err(|fatal| StreamRefusal::NotReady(text(fatal)));
             write_message(&mut send, &answer).await.map_err(text)?;
         }
         // Ignore the error: the leader may have disconnected.

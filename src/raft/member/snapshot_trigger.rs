@@ -11,13 +11,10 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::{log_limits::Sizes, purge_marks::PurgeMarks};
-use crate::{
-    raft::{
+use crate::raft::{
         peers::links::Links,
-        storage::{RaftHandle, log::LogStore, snapshots::CHECKPOINT_FORMAT, state::shared_registry::SharedRegistry},
+        storage::{RaftHandle, log::LogStore, state::shared_registry::SharedRegistry},
         types::LogId,
-    },
-    registry::Registry,
 };
 
 const CHECK_EVERY: Duration = Duration::from_millis(250);
@@ -75,10 +72,9 @@ impl SnapshotTrigger {
     }
 
     fn is_due(&self, grown: u64, age: Duration) -> bool {
-        let sizes = self.sizes();
         let packs = self.registry.pack_usage();
         let is_old = age >= AGE_MAX && grown + packs.obsolete() > 0;
-        let is_due = sizes.is_snapshot_due(grown) || (sizes.has_checkpoints && (is_old || packs.needs_checkpoint()));
+        let is_due = self.sizes().is_snapshot_due(grown) || is_old || packs.needs_checkpoint();
         is_due && self.registry.last_applied().is_some()
     }
 
@@ -113,9 +109,8 @@ impl SnapshotTrigger {
         let file = self.registry.snapshots.status().current.unwrap_or_default();
         Sizes {
             setting: self.log_bytes,
-            has_checkpoints: self.registry.read(Registry::format) >= CHECKPOINT_FORMAT,
             snapshot: file.bytes,
-            snapshot_rooms: file.room_bytes,
+            is_snapshot_full: file.has_room_bytes,
             rooms: self.registry.room_bytes(),
             free: self.registry.dir.free_bytes(),
         }

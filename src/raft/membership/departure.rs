@@ -125,9 +125,6 @@ impl Departure {
         match self.links.ask(&leader, None, request, ANSWER_MAX).await {
             Ok(PeerResponse::Membership(answer)) => Ok(answer),
             Ok(_) => Err(format!("{leader} sent an unexpected response")),
-            Err(error) if error.is_unknown_request() => {
-                Ok(JoinAnswer::Refused(format!("the leader at {leader} runs an older roomraft: update it first")))
-            }
             Err(error) => Err(error.to_string()),
         }
     }

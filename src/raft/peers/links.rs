@@ -94,11 +94,6 @@ impl LinkError {
         matches!(self, Self::Quic(error) if error.is_refusal())
     }
 
-    /// Whether the other node could not decode the request, typically because it runs an older release.
-    pub(in crate::raft) fn is_unknown_request(&self) -> bool {
-        matches!(self, Self::Refused { refusal: StreamRefusal::Malformed, .. })
-    }
-
     /// Whether the request definitely had no effect.
     pub(in crate::raft) fn is_unsent(&self) -> bool {
         match self {

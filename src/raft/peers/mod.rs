@@ -6,7 +6,6 @@
 mod acknowledged;
 pub(in crate::raft) mod append_stream;
 pub(in crate::raft) mod gate;
-mod known_prefix;
 pub(in crate::raft) mod links;
 pub(in crate::raft) mod messages;
 pub(in crate::raft) mod network;

@@ -26,7 +26,6 @@ use tokio::time::{sleep, timeout};
 use super::{
     acknowledged::Acknowledged,
     append_stream,
-    known_prefix::KnownPrefix,
     links::{LinkError, Links},
     messages::{Answer, PeerRequest, PeerResponse, StreamKind},
     snapshot_transfer::SnapshotSender,
@@ -89,7 +88,6 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
             snapshot_time: self.snapshot_time,
             for_heartbeats: false,
             is_offline: Arc::default(),
-            known: KnownPrefix::Unchecked,
             learners: self.learners.clone(),
             acknowledged: self.acknowledged.clone(),
         }
@@ -112,7 +110,6 @@ pub(in crate::raft) struct NodeClient {
     for_heartbeats: bool,
     /// Whether the last append stream could not be opened.
     is_offline: Arc<AtomicBool>,
-    known: KnownPrefix,
     learners: Learners,
     acknowledged: Acknowledged,
 }
@@ -127,16 +124,6 @@ impl NodeClient {
     async fn ask(&self, request: PeerRequest, option: &RPCOption) -> RpcResult<PeerResponse> {
         let asked = self.links.ask(&self.address(), Some(self.target), request, option.hard_ttl()).await;
         asked.map_err(|error| rpc_error(&error))
-    }
-
-    async fn check_prefix(&mut self, request: &AppendEntriesRequest<TypeConfig>, option: &RPCOption) {
-        let Some(committed) = self.known.entry_to_check(request) else { return };
-        let check = AppendEntriesRequest { prev_log_id: Some(committed), ..empty_append(request.vote) };
-        self.known = match append_once(&self.links, &self.address(), self.target, check, option.hard_ttl()).await {
-            Some(AppendAnswer::Matching(_)) => KnownPrefix::UpTo(committed),
-            Some(_) => KnownPrefix::Nothing,
-            None => KnownPrefix::Unchecked,
-        };
     }
 
     fn wrong_answer(&self) -> RPCError<TypeConfig> {
@@ -202,24 +189,13 @@ impl NetTransferLeader<TypeConfig> for NodeClient {
 impl NetStreamAppend<TypeConfig> for NodeClient {
     fn stream_append<S>(
         &mut self,
-        mut input: S,
+        input: S,
         option: RPCOption,
     ) -> BoxFuture<'_, RpcResult<BoxStream<'_, RpcResult<AppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let mut first = None;
-            if !self.for_heartbeats && self.timing.is_remote(self.target) && !self.registry.has_conflict_hints() {
-                let Some(mut request) = input.next().await else { return Ok(stream::empty().boxed()) };
-                self.check_prefix(&request, &option).await;
-                if self.known.trim(&mut request) {
-                    self.acknowledged.record(self.target, request.vote, request.prev_log_id);
-                    return Ok(stream::iter([Ok(Ok(request.prev_log_id))]).boxed());
-                }
-                first = Some(request);
-            }
-            let input = stream::iter(first).chain(input);
             let links = self.links.clone();
             let timing = self.timing.clone();
             let target = self.target;

@@ -163,18 +163,8 @@ pub(in crate::raft) enum AppendAnswer {
     Conflict(WireLogId),
     /// The follower's vote is higher than the leader's.
     HigherVote(WireVote),
-    /// A conflict, with log ids that show the leader where the follower's log ends. Sent only since data format 9.
+    /// A conflict, with log ids that show the leader where the follower's log ends.
     HintedConflict(WireLogId, Vec<WireLogId>),
-}
-
-impl AppendAnswer {
-    /// Returns the answer in a form that earlier releases read.
-    pub(in crate::raft) fn without_hint(self) -> Self {
-        match self {
-            Self::HintedConflict(id, _) => Self::Conflict(id),
-            other => other,
-        }
-    }
 }
 
 impl From<AppendResult<TypeConfig>> for AppendAnswer {

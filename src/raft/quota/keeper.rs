@@ -19,7 +19,7 @@ use crate::{
         peers::messages::{ApplicationRequest, ApplicationResponse},
         types::NodeNumber,
     },
-    registry::{AnyOperation, Format, InternalOperation, Registry, StoreQuota},
+    registry::{AnyOperation, InternalOperation, StoreQuota},
     util::task::join_all,
 };
 
@@ -40,15 +40,12 @@ impl QuotaKeeper {
         let mut plan = QuotaPlan::default();
         let mut changes = self.node.raft().server_metrics();
         loop {
-            let has_format = self.node.registry().read(Registry::format) >= Format::Eighth;
-            if has_format && self.leader.term().is_some() {
+            if self.leader.term().is_some() {
                 self.revise(&mut plan).await;
             } else {
                 plan = QuotaPlan::default();
-                if has_format {
-                    // Once elected, this node must promote nobody before it has seen the disks.
-                    self.node.membership().promote_only(Vec::new());
-                }
+                // Once elected, this node must promote nobody before it has seen the disks.
+                self.node.membership().promote_only(Vec::new());
                 if self.node.raft().is_leader() {
                     sleep(READY_PERIOD).await;
                     continue;
@@ -85,9 +82,8 @@ impl QuotaKeeper {
     async fn announce(&self, members: &[MemberSpace]) {
         let bytes = least_free_bytes(members);
         self.meter.set_least_free(bytes);
-        let has_format = self.node.registry().read(Registry::format) >= Format::Ninth;
         let own = *self.node.raft().node_id();
-        let told = members.iter().filter(|member| has_format && member.node != own && member.disk().is_some());
+        let told = members.iter().filter(|member| member.node != own && member.disk().is_some());
         let told: Vec<NodeNumber> = told.map(|member| member.node).collect();
         // The next round repeats a message that is lost.
         join_all(told.into_iter().map(|node| self.node.ask(node, ApplicationRequest::LeastFree(bytes), ANSWER_MAX)))

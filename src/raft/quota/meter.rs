@@ -23,7 +23,7 @@ use crate::{
         config::RaftConfig,
         storage::{disk, state::shared_registry::SharedRegistry},
     },
-    registry::{AnyOperation, Format, Operation, Registry, StoreLevel, StoreQuota},
+    registry::{AnyOperation, Registry, StoreLevel, StoreQuota},
     util::threads,
 };
 
@@ -89,12 +89,7 @@ impl SpaceMeter {
 
     /// Whether the quota refuses an operation, according to this node's copy of the registry.
     pub(in crate::raft) fn refuses(&self, operation: &AnyOperation) -> bool {
-        let is_save = matches!(operation, AnyOperation::Public(Operation::SaveSnapshot { .. }));
-        self.registry.read(|registry| {
-            // An update must not stop the saves of a cluster that works.
-            let applies = |quota: &StoreQuota| quota.is_stated || !is_save || registry.format() >= Format::Eighth;
-            self.quota(registry).filter(applies).is_some_and(|quota| quota.refuses(registry, operation))
-        })
+        self.registry.read(|registry| self.quota(registry).is_some_and(|quota| quota.refuses(registry, operation)))
     }
 
     pub(in crate::raft) fn set_least_free(&self, bytes: Option<u64>) {
@@ -110,15 +105,15 @@ impl SpaceMeter {
     }
 
     pub(in crate::raft) fn status(&self) -> StoreStatus {
-        let (bytes, quota, format) =
-            self.registry.read(|registry| (registry.stored_bytes(), self.quota(registry), registry.format()));
+        let (bytes, quota) =
+            self.registry.read(|registry| (registry.stored_bytes(), self.quota(registry)));
         let disk = self.disk();
         StoreStatus {
             bytes,
             quota_bytes: quota.map(|quota| quota.bytes),
             quota_is_stated: quota.is_some_and(|quota| quota.is_stated),
             disk_free_bytes: disk.as_ref().map(|disk| disk.free_bytes),
-            disk_quota_bytes: disk.map(|disk| disk.quota_bytes(format, &[])),
+            disk_quota_bytes: disk.map(|disk| disk.quota_bytes(&[])),
             problems: self.registry.storage_problems(),
             repaired_rooms: self.registry.repaired_rooms(),
         }
@@ -126,11 +121,11 @@ impl SpaceMeter {
 
     /// The log's quota, or this node's own while the log has none.
     fn quota(&self, registry: &Registry) -> Option<StoreQuota> {
-        registry.quota().or_else(|| self.own_quota(registry.format()))
+        registry.quota().or_else(|| self.own_quota())
     }
 
-    fn own_quota(&self, format: Format) -> Option<StoreQuota> {
-        let bytes = self.stated_bytes.or_else(|| Some(self.disk()?.quota_bytes(format, &[])))?;
+    fn own_quota(&self) -> Option<StoreQuota> {
+        let bytes = self.stated_bytes.or_else(|| Some(self.disk()?.quota_bytes(&[])))?;
         Some(StoreQuota { bytes, is_stated: self.stated_bytes.is_some() })
     }
 

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::report::{DiskSpace, SpaceReport};
 use crate::{
     raft::types::NodeNumber,
-    registry::{Format, StoreLevel, StoreQuota},
+    registry::{StoreLevel, StoreQuota},
     util::gather::Gather,
 };
 
@@ -37,7 +37,7 @@ impl MemberSpace {
     }
 
     fn quota_bytes(&self, members: &[Self]) -> Option<u64> {
-        Some(self.disk()?.quota_bytes(Format::Eighth, &self.other_disks(members)))
+        Some(self.disk()?.quota_bytes(&self.other_disks(members)))
     }
 
     fn quota_bytes_max(&self, members: &[Self]) -> Option<u64> {

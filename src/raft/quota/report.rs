@@ -2,14 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::registry::Format;
-
 const MIB: u64 = 1024 * 1024;
 /// Space for two log files, sled's overhead and an open pack.
 const FIXED_BYTES: u64 = (2 * 16 + 32 + 8) * MIB;
 /// What a nearly full disk still needs: two log files, two open packs, and the least space for matches.
 const FIXED_BYTES_MIN: u64 = (2 * 16 + 2 * 8 + 16) * MIB;
-/// Since data format 8, a Raft snapshot follows at most this much log.
+/// A Raft snapshot follows at most this much log.
 const LOG_BYTES_MAX: u64 = 32 * MIB;
 
 /// A member's input to the choice of the quota.
@@ -35,22 +33,18 @@ pub(super) struct DiskSpace {
 
 impl DiskSpace {
     /// Returns the quota that leaves this disk all its reserves.
-    pub(super) fn quota_bytes(&self, format: Format, others: &[&Self]) -> u64 {
+    pub(super) fn quota_bytes(&self, others: &[&Self]) -> u64 {
         let space = self.share(others);
-        // Rooms take up to 1.6 times their size on disk, or 4 times in older formats. They may exceed the quota by a tenth.
-        let (log_bytes, tenths) = if format >= Format::Eighth {
-            (3 * self.log_bytes.min(LOG_BYTES_MAX), 18)
-        } else {
-            (self.log_bytes.saturating_mul(2), 44)
-        };
+        let log_bytes = 3 * self.log_bytes.min(LOG_BYTES_MAX);
+        // Rooms take up to 1.6 times their size on disk. They may exceed the quota by a tenth.
         // A disk that is smaller than the reserve still serves a game that writes little.
-        space.saturating_sub(log_bytes).saturating_sub(FIXED_BYTES).max(space / 8) / tenths * 10
+        space.saturating_sub(log_bytes).saturating_sub(FIXED_BYTES).max(space / 8) / 18 * 10
     }
 
     /// Returns the quota at which this disk is about to fill. By then its node has shortened the log, deleted sled, and
     /// compacted the packs to 1.05 times the rooms.
     pub(super) fn quota_bytes_max(&self, others: &[&Self]) -> u64 {
-        (self.share(others).saturating_sub(FIXED_BYTES_MIN) / 13 * 10).max(self.quota_bytes(Format::Eighth, others))
+        (self.share(others).saturating_sub(FIXED_BYTES_MIN) / 13 * 10).max(self.quota_bytes(others))
     }
 
     /// Returns the space for this member's files. Those of the `others` that are on the same disk get equal shares.

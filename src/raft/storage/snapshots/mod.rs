@@ -1,7 +1,7 @@
 //! The Raft snapshot on a node's own disk.
 //!
-//! From data format 8 it is a checkpoint, `DATA/checkpoint`, which refers to the packs. Below that it is a full
-//! snapshot, `DATA/snapshots/INDEX.snapshot`, because a rollback to an older release must remain possible.
+//! It is a checkpoint, `DATA/checkpoint`, which refers to the packs. Releases before data format 8 wrote full snapshots,
+//! `DATA/snapshots/INDEX.snapshot`. As a migration, such a file is read, and replaced by the first checkpoint.
 //!
 //! The order of writing is: sync the packs and the new file, verify the file, rename it, sync its directory. Only then
 //! are older snapshots and their packs deleted.
@@ -33,16 +33,14 @@ use super::{
 };
 use crate::{
     raft::types::{SnapshotMeta, TypeConfig},
-    registry::{Format, RecordKind},
+    registry::RecordKind,
     util::open_files::shortage,
 };
 
 pub(super) const CHECKPOINT: &str = "checkpoint";
-/// The directory of full snapshots. Older releases delete every other file in it.
+/// The directory of full snapshots.
 const FOLDER: &str = "snapshots";
 const SUFFIX: &str = "snapshot";
-/// The first data format with checkpoints.
-pub(in crate::raft) const CHECKPOINT_FORMAT: Format = Format::Eighth;
 
 /// A snapshot for openraft.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, StateView>;
@@ -52,17 +50,14 @@ pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, StateView>;
 pub(in crate::raft) struct SnapshotFile {
     pub(in crate::raft) path: PathBuf,
     pub(in crate::raft) meta: SnapshotMeta,
+    /// Its size, without any room snapshots.
     pub(in crate::raft) bytes: u64,
-    /// How many of its bytes are room snapshots; 0 in a checkpoint.
-    pub(in crate::raft) room_bytes: u64,
+    /// Whether it is a full snapshot with rooms.
+    pub(in crate::raft) has_room_bytes: bool,
     rooms: u64,
 }
 
 impl SnapshotFile {
-    pub(super) fn record_bytes(&self) -> u64 {
-        self.bytes - self.room_bytes
-    }
-
     /// Verifies a file, and also returns the packs that it refers to. Blocks on I/O.
     fn verify(path: &Path) -> io::Result<(Self, BTreeSet<u64>)> {
         let mut file = File::open(path)?;
@@ -78,7 +73,8 @@ impl SnapshotFile {
             }
             Ok(())
         })?;
-        Ok((Self { path: path.to_owned(), meta, bytes: file.metadata()?.len(), room_bytes, rooms }, packs))
+        let bytes = file.metadata()?.len() - room_bytes;
+        Ok((Self { path: path.to_owned(), meta, bytes, has_room_bytes: room_bytes > 0, rooms }, packs))
     }
 }
 
@@ -158,8 +154,7 @@ impl Snapshots {
             return Ok(());
         }
         let index = last.map_or(0, |log_id| log_id.index);
-        let name = if is_full(view) { format!("{FOLDER}/{index:020}.{SUFFIX}") } else { CHECKPOINT.to_owned() };
-        let path = self.dir.path.join(name);
+        let path = self.dir.path.join(CHECKPOINT);
         self.status.lock().is_damaged = false;
         let file = self.replace(&path, view, &mut pinned).inspect_err(|error| {
             // If this fails, the next attempt or start removes the file.
@@ -193,7 +188,7 @@ impl Snapshots {
         // Until the directory is synced, a crash may leave either checkpoint.
         pinned.extend(needed.clone());
         fs::rename(&temporary, path)?;
-        self.dir.sync_folder(if is_full(view) { FOLDER } else { "" })?;
+        self.dir.sync_folder("")?;
         *pinned = needed;
         Ok(SnapshotFile { path: path.to_owned(), ..file })
     }
@@ -202,7 +197,7 @@ impl Snapshots {
     fn expected_bytes(&self, view: &StateView) -> u64 {
         let current = self.status().current.unwrap_or_default();
         let remaining = current.rooms.min(view.registry.room_count() as u64);
-        current.record_bytes() / current.rooms.max(1) * remaining + if is_full(view) { view.rooms.bytes() } else { 0 }
+        current.bytes / current.rooms.max(1) * remaining
     }
 
     /// Returns the packs that the items refer to.
@@ -214,14 +209,9 @@ impl Snapshots {
         view.registry.records().try_for_each(|record| writer.push(&SnapshotItem::Record(record)))?;
         let mut needed = BTreeMap::new();
         for room in view.rooms.iter() {
-            let item = if is_full(view) {
-                room.item(self.packs.read(room)?)
-            } else {
-                let extent = self.packs.write(room)?;
-                needed.insert(extent.location().pack, Arc::clone(&extent.pack));
-                SnapshotItem::RoomLocation { index: room.index, location: extent.location() }
-            };
-            writer.push(&item)?;
+            let extent = self.packs.write(room)?;
+            needed.insert(extent.location().pack, Arc::clone(&extent.pack));
+            writer.push(&SnapshotItem::RoomLocation { index: room.index, location: extent.location() })?;
         }
         Ok(needed)
     }
@@ -233,10 +223,6 @@ impl Snapshots {
         let full = files(&self.dir.path.join(FOLDER), SUFFIX)?;
         full.iter().filter(|path| **path != current.path).try_for_each(|path| remove_durably(path))
     }
-}
-
-fn is_full(view: &StateView) -> bool {
-    view.registry.format() < CHECKPOINT_FORMAT
 }
 
 /// Returns the files with this extension, sorted by name.

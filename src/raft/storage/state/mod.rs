@@ -59,13 +59,11 @@ impl StateMachine {
     fn apply_entry(&self, Entry { log_id, payload }: Entry) -> io::Result<Vec<Reply>> {
         let has_learners = self.learners.exist();
         let mut audience = Audience::Everyone;
-        // Without hints, a new leader needs many round trips to find the end of a late learner's log.
-        let may_batch = has_learners && self.registry.has_conflict_hints();
         let replies = match payload {
             EntryPayload::Normal(batch) => {
                 let commands = batch.commands().map_err(|error| unknown_operation(log_id, &error))?;
                 self.registry.apply(log_id, |StateView { registry, .. }| {
-                    let named = may_batch.then(|| Audience::of_commands(registry, &commands));
+                    let named = has_learners.then(|| Audience::of_commands(registry, &commands));
                     let applied = apply_all(registry, &commands);
                     if let Some(named) = named {
                         audience = named.with_effects(registry, &applied.changes, &applied.events);

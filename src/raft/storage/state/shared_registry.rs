@@ -22,7 +22,7 @@ use crate::{
         },
         types::LogId,
     },
-    registry::{Change, Format, Registry, Reply},
+    registry::{Change, Registry, Reply},
 };
 
 #[derive(Debug)]
@@ -121,11 +121,6 @@ impl SharedRegistry {
     /// Returns the log id of the last applied entry.
     pub fn last_applied(&self) -> Option<LogId> {
         self.read_state(|state| state.applied.last_applied)
-    }
-
-    /// Whether all members tell a new leader where their log ends.
-    pub(in crate::raft) fn has_conflict_hints(&self) -> bool {
-        self.read(Registry::format) >= Format::Ninth
     }
 
     pub(in crate::raft) fn applied(&self) -> AppliedState {

@@ -20,7 +20,7 @@ use super::{
     store_folder,
     view::StateView,
 };
-use crate::raft::storage::{data_dir::RESERVE_BYTES, snapshots::CHECKPOINT_FORMAT};
+use crate::raft::storage::data_dir::RESERVE_BYTES;
 
 /// How long changes are batched before a write.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -71,10 +71,6 @@ impl WriteBehind {
         let store = self.store.lock().take();
         let Ok(state) = written else { return Ok(()) };
         let Some(store) = store else { return Ok(()) };
-        if state.registry.format() < CHECKPOINT_FORMAT && !packs.damage.rooms().is_empty() {
-            // Without a marker, the next start copies all rooms from the full Raft snapshot and the log again.
-            return store.close();
-        }
         store_folder::close(&dir.path, store, &state)
     }
 
@@ -104,7 +100,7 @@ impl WriteBehind {
 
     /// Returns the free space that sled leaves to the log and the next checkpoint.
     fn reserve(&self) -> u64 {
-        RESERVE_BYTES + self.shared.snapshots.status().current.map_or(0, |file| file.record_bytes())
+        RESERVE_BYTES + self.shared.snapshots.status().current.map_or(0, |file| file.bytes)
     }
 
     fn fill(&self, state: &StateView) -> io::Result<Store> {
