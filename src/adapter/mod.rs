@@ -14,7 +14,6 @@ pub(crate) mod death_report;
 mod error;
 mod event_ring;
 mod events;
-mod former_paths;
 pub(crate) mod import;
 pub(crate) mod internal;
 mod leases;
@@ -44,14 +43,6 @@ pub(crate) use death_report::{DeathReport, REPORT_LIFETIME, WITNESSED, WITNESSES
 pub use error::AdapterError;
 pub use event_ring::EVENT_BYTES_KEPT;
 pub use events::{EVENTS_KEPT, EventFilter, EventHub, EventItem, EventStream};
-/// Deprecated path: import it from [`raft`](crate::raft).
-#[cfg(feature = "raft")]
-#[doc(no_inline)]
-pub use former_paths::{RaftAdapter, RaftOptions};
-/// Deprecated path: import it from [`redis`](crate::redis).
-#[cfg(feature = "redis")]
-#[doc(no_inline)]
-pub use former_paths::{RedisAdapter, RedisOptions, RedisTls};
 pub(crate) use import::import_room;
 pub(crate) use internal::ClaimDetails;
 pub(crate) use internal::ClockRequest;

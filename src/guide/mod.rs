@@ -30,46 +30,6 @@ pages! {
     upgrades
 }
 
-/// Keeps the names of pages that have moved.
-macro_rules! moved {
-    ($($page:ident: $place:literal,)*) => {
-        $(
-            #[doc = concat!("See [its new place](", $place, ").")]
-            #[deprecated(note = "this page has moved")]
-            pub mod $page {}
-        )*
-    };
-}
-
-moved! {
-    architecture: "crate::guide::how_it_works",
-    backends: "crate::guide::redis",
-    certificates: "crate::guide::deployment#certificates",
-    development: "crate::guide::first_game#edit-it-while-you-play",
-    esengine: "crate::guide::own_adapter#coming-from-esengine",
-    failed_rooms: "crate::room#rooms-that-fail",
-    faulty_hooks: "crate::game#panics",
-    game_updates: "crate::guide::testing#change-the-state",
-    guarantees: "crate::guide::how_it_works",
-    health: "crate::guide::problems",
-    lifecycle: "crate::guide::rooms#the-order-of-hooks",
-    monitoring: "crate::guide::operation#monitoring",
-    named_rooms: "crate::guide::lasting_rooms#named-rooms",
-    production: "crate::guide::deployment#checklist",
-    quota: "crate::guide::sizing#the-stores-quota",
-    rare_cases: "crate::guide::failures",
-    redis_cluster: "crate::guide::redis#redis-cluster",
-    redis_setup: "crate::redis",
-    room_lists: "crate::guide::matchmaking#lists-of-rooms",
-    routing: "crate::routing",
-    script_types: "crate::guide::scripts#types",
-    single_rooms: "crate::guide::lasting_rooms#single-rooms",
-    sleep: "crate::guide::lasting_rooms#sleep",
-    storage: "crate::raft",
-    sync_settings: "crate::guide::sync#settings",
-    timers: "crate::guide::rooms#ticks-and-timers",
-}
-
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
 mod readme {}

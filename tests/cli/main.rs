@@ -13,7 +13,6 @@ mod embedding;
 mod example_process;
 mod expiry;
 mod extreme_options;
-mod former_paths;
 mod founding;
 mod garbage;
 mod health;

@@ -90,7 +90,7 @@ fn modules_depend_only_on_lower_layers() {
     let row_of = |name: &str| rows.iter().position(|row| row.contains(&name));
     let mut wrong = Vec::new();
     for (module, file) in modules() {
-        let Some(top) = module.first().filter(|_| module != ["adapter", "former_paths"]) else { continue };
+        let Some(top) = module.first() else { continue };
         let Some(own) = row_of(top) else {
             wrong.push(format!("`{top}` is not in the code map of src/README.md: add it to the row where it belongs"));
             continue;
@@ -170,7 +170,7 @@ fn files_have_no_import_cycles() {
     let file_of = |path: &Module| (0..=path.len()).rev().find_map(|length| modules.get_key_value(&path[..length]));
     let sources = imported_names(&modules);
     let mut imports: BTreeMap<&Module, BTreeSet<&Module>> = BTreeMap::new();
-    for (module, file) in modules.iter().filter(|(module, _)| *module != &["adapter", "former_paths"]) {
+    for (module, file) in modules {
         let text = fs::read_to_string(file).expect("readable");
         let mut paths: Vec<_> = used_paths(module, file, false).iter().map(|path| definition(path, &sources)).collect();
         paths.retain(|path| path.last().is_none_or(|name| !adds_methods(&text, name)));
