@@ -49,7 +49,7 @@ export function install(log, random, checkTime) {
 /**
  * Defines globals that are built at their first use. A script can replace them like any other.
  * @param {string[]} names
- * @param {(name: string, stack: string) => [source: string, natives: unknown] | undefined} partsOf See web/mod.rs.
+ * @param {(name: string) => [source: string, natives: unknown]} partsOf See web/mod.rs.
  */
 export function defineLazily(names, partsOf) {
   const evaluate = eval
@@ -58,7 +58,7 @@ export function defineLazily(names, partsOf) {
     /** @type {unknown} A script may keep the getter, or freeze `globalThis`. */
     let built
     const get = () => {
-      const parts = !built && partsOf(name, currentStack())
+      const parts = !built && partsOf(name)
       if (parts) set((built = evaluate(`"use strict"; ${parts[0]}`)(parts[1])))
       return built
     }

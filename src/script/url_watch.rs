@@ -9,21 +9,20 @@ use rquickjs::{Ctx, Exception, Function, Object, Result, Value};
 use super::{
     calls::HookScope,
     fault::OrFault,
-    polyfills::Access,
-    program::{Program, URL},
+    program::Program,
+    url_reads::URL,
     walk,
 };
 
 /// Call this after the script's module has run, so that its polyfill is there.
 pub(super) fn install<'js>(globals_js: &Object<'js>, program: Arc<Program>, scope: Arc<HookScope>) -> Result<()> {
     let js = globals_js.ctx();
-    let mentions = &program.mentions[URL];
-    if !mentions.is_read() || mentions.is_looked_up || mentions.may_be_listed || js.globals().contains_key(URL)? {
+    if program.url_reads.is_empty() || js.globals().contains_key(URL)? {
         return Ok(());
     }
     let read = move |js: Ctx<'js>, stack: rquickjs::String<'js>| {
         let stack = walk::text(stack)?;
-        if program.mentions[URL].access_in(&stack, &program.log.file) == Access::Test {
+        if !program.url_reads.has(&stack, &program.log.file) {
             return Ok(());
         }
         *scope.failed_url_read.lock() = Some(stack);

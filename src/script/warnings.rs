@@ -74,12 +74,6 @@ impl Warnings {
         }
     }
 
-    pub(super) fn discard_held(&self) {
-        if let Some(held) = &mut *self.held.lock() {
-            held.clear();
-        }
-    }
-
     /// Logs the warnings that have waited, and from now on each one at once.
     pub(super) fn release(&self) {
         let held = self.held.lock().take();

@@ -170,7 +170,7 @@ fn files_have_no_import_cycles() {
     let file_of = |path: &Module| (0..=path.len()).rev().find_map(|length| modules.get_key_value(&path[..length]));
     let sources = imported_names(&modules);
     let mut imports: BTreeMap<&Module, BTreeSet<&Module>> = BTreeMap::new();
-    for (module, file) in modules {
+    for (module, file) in &modules {
         let text = fs::read_to_string(file).expect("readable");
         let mut paths: Vec<_> = used_paths(module, file, false).iter().map(|path| definition(path, &sources)).collect();
         paths.retain(|path| path.last().is_none_or(|name| !adds_methods(&text, name)));

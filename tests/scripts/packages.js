@@ -3,8 +3,6 @@ import { v4, v5, v7, validate } from "uuid"
 import * as Y from "yjs"
 
 export default {
-  // With the global that yjs sets, this word must not look like a polyfill.
-  state: () => ({ topics: ["sport", "crypto"] }),
   inputs: {
     run: (room, player, code) => globalThis.eval(code),
     nanoid: () => [nanoid().length, nanoid() === nanoid()],
