@@ -2,10 +2,7 @@
 
 use std::{fmt::Display, time::Duration};
 
-use crate::protocol::{
-    COUNTS, ErrorCode, LAST_SEND, PLAYER_DATA, REMEMBERS, RefusalReason, WANTS_ADDRESSES, WANTS_LIST_SHIFTS,
-    WANTS_REASONS,
-};
+use crate::protocol::{COUNTS, ErrorCode, LAST_SEND, PLAYER_DATA, REMEMBERS, RefusalReason};
 
 /// The suffix appended to the error message for each refusal reason. The reason is stored in the message because adding
 /// a field to `ClientError::Refused` would be a breaking change.
@@ -131,8 +128,7 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// Returns why a join or reconnect was refused with `NOT_FOUND`. Returns `None` for other errors, or if the server
-    /// is too old to send a reason.
+    /// Returns why a join or reconnect was refused with `NOT_FOUND`. Returns `None` for other errors.
     pub fn reason(&self) -> Option<RefusalReason> {
         let Self::Refused { code: ErrorCode::NotFound, message } = self else { return None };
         REASONS.iter().find(|(_, ending)| message.ends_with(ending)).map(|(reason, _)| *reason)
@@ -150,11 +146,8 @@ pub(super) const fn is_temporary(code: &ErrorCode) -> bool {
 
 /// Builds the message of [`ClientError::Refused`] from the server's message and the refusal reason.
 pub(crate) fn refusal_text(message: &str, reason: Option<RefusalReason>) -> String {
-    // This client adds fields that older servers do not know. Those servers list the fields in their error
-    // messages. Remove that part of the message, because the game cannot act on it.
-    let is_added = |name| {
-        [WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, COUNTS, REMEMBERS, LAST_SEND, PLAYER_DATA].contains(&name)
-    };
+    // A server of 0.1.11 lists these as unknown, which is not the game's mistake.
+    let is_added = |name| [COUNTS, REMEMBERS, LAST_SEND, PLAYER_DATA].contains(&name);
     let message = match message.rsplit_once("; unknown fields: ") {
         Some((start, names)) if names.split(", ").all(is_added) => start,
         _ => message,

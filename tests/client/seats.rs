@@ -301,14 +301,14 @@ fn room_without_steps_is_followed_and_named_once() {
 }
 
 #[test]
-fn step_is_a_short_packet_where_the_server_reads_it() {
+fn step_is_a_short_packet() {
     let world = World::default();
     let mut seat: Seat<Value> = world.join();
     let mut me = seat.predict(|_| Some(0), |_, _: &[u8; 2]| {});
     world.receive(&json!([[3, "$limits", { "messageBytes": 1000, "steps": true }], [3, "$tick", [1, 10]]]), None);
     seat.update();
     me.value(|_| [1, 0]);
-    assert_eq!(sent(&world), [json!(["step", [8, 1, [1, 0]]])]);
+    assert_eq!(sent(&world), [json!(["$step", [1, [1, 0]]])]);
 }
 
 #[test]

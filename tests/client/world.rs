@@ -170,10 +170,11 @@ impl State {
     fn respond(&mut self, socket: usize, packet: &Value) {
         let (to, id) = (host(&self.sockets[socket].url), &packet[1]);
         let joined = json!({ "success": true, "roomId": "room", "playerId": "ada", "sessionToken": "secret" });
+        let step: Value = packet.as_array().into_iter().flatten().skip(1).cloned().collect();
         let (name, data, accepted) = match packet[0].as_u64() {
             Some(0) => (packet[2].clone(), &packet[3], Some(json!([1, id, joined]))),
             Some(3) => (packet[2]["type"].clone(), &packet[2]["data"], None),
-            Some(8) => (json!("step"), packet, None),
+            Some(8) => (json!("$step"), &step, None),
             _ => (json!("heartbeat"), &Value::Null, Some(packet.clone())),
         };
         self.requester = self.requester.take().or_else(|| data["client"].as_str().map(str::to_owned));

@@ -10,7 +10,7 @@ const SILENT_SECONDS: usize = 3;
 const PERIOD_SECONDS: usize = 4;
 /// The slowest supported download.
 const DOWNLOAD_BYTES_PER_SECOND: usize = 8 * 1024;
-/// The slowest supported upload without progress reports: to an older server, or through a proxy that buffers.
+/// The slowest supported upload without progress reports, as through a proxy that buffers.
 const UPLOAD_BYTES_PER_SECOND: usize = 32 * 1024;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -56,8 +56,6 @@ pub(super) struct Heartbeat {
     seconds_since_sent: usize,
     /// How many messages need no further check.
     checked_count: usize,
-    /// Older servers echo no number, so the echo of a periodic heartbeat would be taken for a check's.
-    echoes_numbers: bool,
     /// Whether nothing has arrived since the last tick or check.
     is_quiet: bool,
     /// How much longer the announced message may take.
@@ -79,7 +77,7 @@ impl Heartbeat {
         }
         self.age += 1;
         self.seconds_since_sent += 1;
-        let is_periodic_due = self.echoes_numbers && self.seconds_since_sent >= PERIOD_SECONDS;
+        let is_periodic_due = self.seconds_since_sent >= PERIOD_SECONDS;
         let without_check = if is_periodic_due { Verdict::Send(Kind::Periodic) } else { Verdict::Wait };
         if let Some(first) = self.pending.front() {
             if self.age < (SILENT_SECONDS << self.doublings) + first.upload_seconds {
@@ -127,11 +125,7 @@ impl Heartbeat {
 
     /// Returns how many messages the reply confirms, counted from the connection's first.
     pub(super) fn on_reply(&mut self, now: Duration, number: Option<i64>) -> usize {
-        self.echoes_numbers = number.is_some();
-        let answered = match number {
-            Some(number) => self.unanswered.iter().find(|sent| sent.number == number).copied(),
-            None => self.pending.front().copied(),
-        };
+        let answered = self.unanswered.iter().find(|sent| Some(sent.number) == number).copied();
         // The echo of a periodic heartbeat can meet a deadline, but must not postpone the next check.
         if answered.is_none_or(|sent| sent.kind == Kind::Check) || !self.pending.is_empty() {
             self.on_packet();

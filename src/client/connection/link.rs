@@ -79,8 +79,6 @@ pub(in crate::client) struct Link {
     unconfirmed_bytes: usize,
     /// The largest packet that both this client and the server allow.
     bytes_max: usize,
-    /// Older servers do not read the short packet of a step.
-    reads_steps: bool,
     ending: Option<Ending>,
 }
 
@@ -111,7 +109,6 @@ impl Link {
             unconfirmed: VecDeque::new(),
             unconfirmed_bytes: 0,
             bytes_max: context.config.message_bytes_max,
-            reads_steps: false,
             ending: None,
         }
     }
@@ -196,11 +193,7 @@ impl Link {
 
     /// A prediction sends a step again if it has to, so it is never unconfirmed.
     pub(in crate::client) fn send_step(&mut self, data: Vec<Value>) {
-        self.wire.send(if self.reads_steps {
-            [STEP_PACKET.into()].into_iter().chain(data).collect::<Value>().to_string()
-        } else {
-            Message::new(message::STEP, &data).packet(None)
-        });
+        self.wire.send([STEP_PACKET.into()].into_iter().chain(data).collect::<Value>().to_string());
     }
 
     /// Sends a heartbeat that starts a deadline.
@@ -294,7 +287,6 @@ impl Link {
             message::BUSY => self.heartbeat.on_busy(size("bytes").unwrap_or(0), data["receiving"] == true),
             message::LIMITS => {
                 self.bytes_max = turn.context.config.message_bytes_max.min(size("messageBytes").unwrap_or(usize::MAX));
-                self.reads_steps = data["steps"] == true;
             }
             message::ADDRESSES => {
                 let addresses = data["addresses"].as_array().into_iter().flatten().filter_map(Value::as_str);

@@ -106,7 +106,7 @@ pub(super) struct Session {
     /// The number of consecutive short-lived connections.
     short_connections: u32,
     oversize_streak: u32,
-    /// Grows after each heartbeat timeout: older servers do not announce a large state.
+    /// Grows after each heartbeat timeout: a line may be slower than the timeout assumes.
     patience: u32,
     /// Whether the client has received room output that a failover could roll back.
     has_unsaved: bool,

@@ -104,7 +104,7 @@ export interface ClientOptions {
    * Asks for much smaller updates of arrays whose items shift, such as a chat or bullets. An object in an array then follows
    * its item to the new index, and the `changes` of {@link Room.onState} have the whole array if anything was inserted or
    * removed, even at the same length. The server recognises items by their values, so key them by an id, never by their object.
-   * Older servers ignore it. Default: `true`. With `false`, objects keep their index in an array of unchanged length.
+   * Default: `true`. With `false`, objects keep their index in an array of unchanged length.
    */
   listShifts?: boolean
   /**
@@ -445,7 +445,7 @@ export class RoomraftError extends Error {
    */
   readonly code: string
   /**
-   * Why a join was refused with `NOT_FOUND`: `full`, `locked` or `unknown`. Older servers give none. For
+   * Why a join was refused with `NOT_FOUND`: `full`, `locked` or `unknown`. For
    * {@link Client.findMatch}: `full`, `unknown`, `replaced`, `party` or `room`. With `REMOVED`: `unfilled` if the
    * queue has ended a match whose players did not come; the next `findMatch` then keeps the waiting time.
    */

@@ -54,8 +54,8 @@ export class Player {
     if (key === "effects") return this.#effects
     if (key === "unsmoothed") return this.#network.warnings.map((text) => text.split('"')[1])
     if (key === "sent") {
-      const steps = this.#network.sockets.flatMap(({ sent }) => sent).filter((packet) => packet[2]?.type === "$step")
-      return steps.slice(this.#checkedCount, (this.#checkedCount = steps.length)).map((packet) => packet[2].data)
+      const steps = this.#network.sockets.flatMap(({ sent }) => sent).filter(([kind]) => kind === 8)
+      return steps.slice(this.#checkedCount, (this.#checkedCount = steps.length)).map((packet) => packet.slice(1))
     }
     const [roundTrip, serverTick] = [this.clock.roundTripMs(), this.clock.tick()]
     return { ...this.#frame, stalled: this.me?.isStalled, corrected: this.me?.correctedBy, roundTrip, serverTick }[key]

@@ -12,7 +12,7 @@ const SILENT_SECONDS = 3
 const PERIOD_SECONDS = 4
 /** The slowest supported download. */
 const DOWNLOAD_BYTES_PER_SECOND = 8 * 1024
-/** The slowest supported upload without progress reports: to an older server, or through a proxy that buffers. */
+/** The slowest supported upload without progress reports, as through a proxy that buffers. */
 const UPLOAD_BYTES_PER_SECOND = 32 * 1024
 
 export class Heartbeat {
@@ -32,8 +32,6 @@ export class Heartbeat {
   #secondsSinceSent = 0
   /** How many messages need no further check. */
   #checkedCount = 0
-  /** Older servers echo no number, so the echo of a periodic heartbeat would be taken for a check's. */
-  #echoesNumbers = false
   /** Whether anything arrived since the last tick or check. */
   #hasReceived = true
   /** How much longer the announced message may take. */
@@ -58,7 +56,7 @@ export class Heartbeat {
     }
     this.age += seconds
     this.#secondsSinceSent += seconds
-    const withoutCheck = this.#echoesNumbers && this.#secondsSinceSent >= PERIOD_SECONDS ? "periodic" : undefined
+    const withoutCheck = this.#secondsSinceSent >= PERIOD_SECONDS ? "periodic" : undefined
     if (this.#pending.length) {
       if (this.age < SILENT_SECONDS * this.tolerance + this.#pending[0].uploadSeconds) return withoutCheck
       if (!this.#hasReceived) return "silent"
@@ -103,12 +101,11 @@ export class Heartbeat {
 
   /**
    * @param {number} at
-   * @param {number | undefined} number
+   * @param {number} number
    * @returns {number} How many messages the reply confirms, counted from the connection's first.
    */
   onReply(at, number) {
-    this.#echoesNumbers = typeof number === "number"
-    const answered = this.#echoesNumbers ? this.#unanswered.find((sent) => sent.number === number) : this.#pending[0]
+    const answered = this.#unanswered.find((sent) => sent.number === number)
     // The echo of a periodic heartbeat can meet a deadline, but must not postpone the next check.
     if (!answered || answered.isCheck || this.#pending.length) this.onPacket()
     if (!answered) return 0

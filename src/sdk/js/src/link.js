@@ -16,14 +16,13 @@ export const BINARY = Symbol("binary")
 /** The handshake is tracked like a request with this id. */
 const HANDSHAKE = 0
 const CLOSE_TOO_LARGE = 1009
-/** Older servers add this to each refusal. It is not the page's mistake. */
-const UNKNOWN_CAPABILITY = /; unknown fields: ((addresses|counts|lastSend|listShifts|playerData|reasons|remembers)(, |$))+$/
+/** A server of 0.1.11 adds this to a refusal. It is not the page's mistake. */
+const UNKNOWN_CAPABILITY = /; unknown fields: ((counts|lastSend|playerData|remembers)(, |$))+$/
 
 /** One WebSocket and its pending requests. It closes once, whatever the reason. */
 export class Link {
   heartbeat = new Heartbeat()
   hasOpened = false
-  /** Older servers do not announce their limit. */
   messageBytesMax = Infinity
   /** Whether it closed because the server stopped responding. */
   isSilent = false
@@ -37,8 +36,6 @@ export class Link {
   unconfirmed = []
   /** @type {RoomraftError | undefined} Why it closed. */
   error
-  /** Older servers do not read the short packet of a step. */
-  #readsSteps = false
   #addresses
   #socket
   #label
@@ -108,8 +105,7 @@ export class Link {
 
   /** @param {any} data A prediction sends it again if it has to, so it is never unconfirmed. */
   sendStep(data) {
-    const packet = this.#readsSteps ? [PACKET.step].concat(data) : [PACKET.message, "RoomMessage", { type: STEP_TYPE, data }]
-    if (!this.error) this.#socket.send(toJson(packet))
+    if (!this.error) this.#socket.send(toJson([PACKET.step].concat(data)))
     return true
   }
 
@@ -193,7 +189,7 @@ export class Link {
   /** @param {string | symbol} name @param {any} data */
   #pass(name, data) {
     if (name === "$busy") this.#onBusy(data)
-    else if (name === "$limits") [this.messageBytesMax, this.#readsSteps] = [data.messageBytes, data.steps]
+    else if (name === "$limits") this.messageBytesMax = data.messageBytes
     else if (name === "$addresses") this.#addresses.learn(data.addresses, this.url)
     else if (this.#onMessage) this.#onMessage(name, data)
     else this.#backlog.push([name, data])

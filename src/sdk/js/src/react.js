@@ -109,7 +109,7 @@ export function useStatus(room) {
 /** @param {MaybeRoom} room @param {"state" | "own" | "status"} field @param {"onState" | "onOwn" | "onStatus"} event */
 function useField(room, field, event) {
   const { subscribe, read } = useMemo(() => {
-    /** @type {{ value: any } | undefined} A new one after each update: `new Client` changes a state in place. */
+    /** @type {{ value: any } | undefined} A new one after each update: without `immutableState`, a state changes in place. */
     let snapshot
     return {
       subscribe: (/** @type {() => void} */ update) =>

@@ -188,7 +188,7 @@ func test_a_misspelt_option_is_named() -> void:
 
 func test_it_asks_for_list_shifts_and_older_servers_cause_no_warning() -> void:
 	var seat := {"roomId": "room", "playerId": "ada", "sessionToken": "shifts"}
-	seat["unknownFields"] = ["listShifts"]
+	seat["unknownFields"] = ["counts"]
 	_network.servers.a = {
 		"rules": [{"on": {"data": {"listShifts": true}}, "send": [[1, "<id>", seat]]}]
 	}

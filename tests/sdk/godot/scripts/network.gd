@@ -144,7 +144,7 @@ func _answer(packet: Array, socket: FakeSocket) -> void:
 			if packet.size() > 3:
 				named.number = packet[3]
 		[8, ..]:
-			named.merge({"name": "short step", "data": packet.slice(1)}, true)
+			named.merge({"name": "$step", "data": packet.slice(1)}, true)
 		[9, ..]:
 			accepted = [packet]
 	sent.append(named)

@@ -1,7 +1,6 @@
 namespace Roomraft.Internal
 {
     using System.Collections.Generic;
-    using System.Linq;
 
     /// <summary>
     /// Decides when to send a heartbeat, and tells a dead connection from a slow one. A heartbeat queues behind a large
@@ -15,9 +14,7 @@ namespace Roomraft.Internal
         const int PeriodSeconds = 4;
         /// <summary>The slowest supported download.</summary>
         const int DownloadBytesPerSecond = 8 * 1024;
-        /// <summary>
-        /// The slowest supported upload without progress reports: to an older server, or through a proxy that buffers.
-        /// </summary>
+        /// <summary>The slowest supported upload without progress reports, as through a proxy that buffers.</summary>
         const int UploadBytesPerSecond = 32 * 1024;
 
         /// <summary>Multiplies the timeout.</summary>
@@ -30,8 +27,6 @@ namespace Roomraft.Internal
         int _secondsSinceSent;
         /// <summary>How many messages need no further check.</summary>
         long _checkedCount;
-        /// <summary>Older servers echo no number, so the echo of a periodic heartbeat would be taken for a check's.</summary>
-        bool _echoesNumbers;
         /// <summary>Whether anything arrived since the last tick or check.</summary>
         bool _hasReceived = true;
         /// <summary>How much longer the announced message may take.</summary>
@@ -61,7 +56,7 @@ namespace Roomraft.Internal
             }
             Age++;
             _secondsSinceSent++;
-            var withoutCheck = _echoesNumbers && _secondsSinceSent >= PeriodSeconds ? Verdict.Periodic : Verdict.Wait;
+            var withoutCheck = _secondsSinceSent >= PeriodSeconds ? Verdict.Periodic : Verdict.Wait;
             if (_pending.Count > 0)
             {
                 if (Age < SilentSeconds * Tolerance + _pending.Peek().UploadSeconds) return withoutCheck;
@@ -103,10 +98,9 @@ namespace Roomraft.Internal
         }
 
         /// <summary>Returns how many messages the reply confirms, counted from the connection's first.</summary>
-        public long OnReply(double at, JsonValue number)
+        public long OnReply(double at, double number)
         {
-            _echoesNumbers = number.Kind == JsonKind.Number;
-            var answered = _echoesNumbers ? _unanswered.Find(sent => sent.Number == number.Number) : _pending.FirstOrDefault();
+            var answered = _unanswered.Find(sent => sent.Number == number);
             // The echo of a periodic heartbeat can meet a deadline, but must not postpone the next check.
             if (answered == null || answered.IsCheck || _pending.Count > 0) OnPacket();
             if (answered == null) return 0;

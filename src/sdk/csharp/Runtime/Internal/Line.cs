@@ -22,7 +22,7 @@ namespace Roomraft.Internal
         double _connectedAt;
         /// <summary>How many connections in a row were short-lived.</summary>
         int _shortLivedCount;
-        /// <summary>Grows after each heartbeat timeout: older servers do not announce a large state.</summary>
+        /// <summary>Grows after each heartbeat timeout: a line may be slower than the timeout assumes.</summary>
         int _tolerance = 1;
 
         public Line(Context context, Action<Incoming> onMessage, Action<RoomraftException> onLost)

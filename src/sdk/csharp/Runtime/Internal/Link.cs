@@ -23,9 +23,8 @@ namespace Roomraft.Internal
         /// <summary>The handshake is tracked like a request with this id.</summary>
         const int HandshakeId = 0;
         const int CloseTooLarge = 1009;
-        /// <summary>Older servers add this to each refusal of a join. It is not the game's mistake.</summary>
-        const string UnknownCapabilities =
-            "; unknown fields: ((addresses|counts|lastSend|listShifts|playerData|reasons|remembers)(, |$))+$";
+        /// <summary>A server of 0.1.11 adds this to a refusal. It is not the game's mistake.</summary>
+        const string UnknownCapabilities = "; unknown fields: ((counts|lastSend|playerData|remembers)(, |$))+$";
 
         public readonly string Url;
         public readonly Task Opened;
@@ -42,10 +41,7 @@ namespace Roomraft.Internal
         readonly Dictionary<double, Pending> _requests = new Dictionary<double, Pending>();
         /// <summary>Messages since the last response, until there is a listener.</summary>
         readonly Queue<Incoming> _unheard = new Queue<Incoming>();
-        /// <summary>Older servers do not announce their limit.</summary>
         long _messageBytesMax = long.MaxValue;
-        /// <summary>Older servers do not read the short packet of a step.</summary>
-        bool _readsSteps;
         long _sentCount;
         int _lastId = HandshakeId;
         Alarm _ticker;
@@ -116,8 +112,7 @@ namespace Roomraft.Internal
         }
 
         /// <summary>A prediction sends it again if it has to, so it is never unconfirmed.</summary>
-        public void SendStep(JsonValue data) => Transmit(
-            _readsSteps ? $"[{StepPacket},{data.ToString().Substring(1)}" : RoomMessage(Message.ToJson(StepInputs.StepType, data)));
+        public void SendStep(JsonValue data) => Transmit($"[{StepPacket},{data.ToString().Substring(1)}");
 
         /// <summary>Starts with the messages that arrived since the last response.</summary>
         public void Listen(Action<Incoming> onMessage, Action<RoomraftException> onClose)
@@ -242,7 +237,7 @@ namespace Roomraft.Internal
             var kind = packet[0].Number;
             if (kind == HeartbeatPacket)
             {
-                Confirm(Heartbeat.OnReply(_loop.Now, packet[1]));
+                Confirm(Heartbeat.OnReply(_loop.Now, packet[1].Number));
                 OnEcho?.Invoke(packet[2].Kind == JsonKind.Number ? (long)packet[2].Number : (long?)null);
                 return;
             }
@@ -267,11 +262,7 @@ namespace Roomraft.Internal
             try
             {
                 if (message.Name == "$busy") Heartbeat.OnBusy(message.Data);
-                else if (message.Name == "$limits")
-                {
-                    _messageBytesMax = message.Data["messageBytes"].As<long?>() ?? _messageBytesMax;
-                    _readsSteps = message.Data["steps"].IsTrue;
-                }
+                else if (message.Name == "$limits") _messageBytesMax = message.Data["messageBytes"].As<long?>() ?? _messageBytesMax;
                 else if (message.Name == "$addresses") _context.Addresses.Learn(message.Data["addresses"], Url);
                 else if (_onMessage != null) _onMessage(message);
                 else _unheard.Enqueue(message);

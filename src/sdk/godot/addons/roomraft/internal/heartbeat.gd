@@ -32,8 +32,6 @@ var _last_number := 0
 var _seconds_since_sent := 0
 # How many messages need no further check.
 var _checked_count := 0
-# Older servers echo no number, so the echo of a periodic heartbeat would be taken for a check's.
-var _echoes_numbers := false
 # Whether anything arrived since the last tick or check.
 var _has_received := true
 # How much longer the announced message may take.
@@ -46,7 +44,7 @@ func is_transferring() -> bool:
 
 
 func is_periodic_due() -> bool:
-	return _echoes_numbers and _seconds_since_sent >= PERIOD_SECONDS
+	return _seconds_since_sent >= PERIOD_SECONDS
 
 
 # Call once a second, with the number of the newest message that no echo has confirmed, or 0.
@@ -103,7 +101,6 @@ func on_busy(bytes: int, is_receiving: bool) -> void:
 
 # Returns how many messages the reply confirms, counted from the connection's first.
 func on_reply(now: float, number: Variant) -> int:
-	_echoes_numbers = number is int or number is float
 	var answered := _answered_by(number)
 	# The echo of a periodic heartbeat can meet a deadline, but must not postpone the next check.
 	if answered.is_empty() or answered.is_check or not _pending.is_empty():
@@ -123,8 +120,6 @@ func on_reply(now: float, number: Variant) -> int:
 
 
 func _answered_by(number: Variant) -> Dictionary:
-	if not _echoes_numbers:
-		return {} if _pending.is_empty() else _pending[0]
 	for sent in _unanswered:
 		if sent.number == number:
 			return sent

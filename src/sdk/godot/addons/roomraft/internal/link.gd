@@ -28,10 +28,8 @@ const CLOSE_BY_GODOT := "1009 Message too big"
 const CLOSE_TAKEN_OVER := "1000 closed"
 const TICK_MS := 1_000.0
 const DEFAULT_PACKET_RATE := 200
-# Older servers list these as unknown. That is not the game's mistake.
-const ADDED_FIELDS := [
-	"addresses", "counts", "lastSend", "listShifts", "playerData", "reasons", "remembers"
-]
+# A server of 0.1.11 lists these as unknown. That is not the game's mistake.
+const ADDED_FIELDS := ["counts", "lastSend", "playerData", "remembers"]
 
 var url: String
 var heartbeat := _Heartbeat.new()
@@ -46,7 +44,6 @@ var has_rejected_packet := false
 var has_left := false
 # Messages that the server may not have read yet.
 var unconfirmed: Array[String] = []
-# Older servers do not announce their limit.
 var upload_bytes_max := 1 << 62
 var packet_rate := DEFAULT_PACKET_RATE
 
@@ -63,7 +60,6 @@ var _packets := []
 var _calls := {}
 var _last_id := 0
 var _sent_count := 0
-var _reads_steps := false
 
 
 func _init(context: _Context, target: String) -> void:
@@ -135,7 +131,7 @@ func send(packet: String) -> void:
 
 # A prediction sends it again if it has to, so it is never unconfirmed.
 func send_step(data: Array) -> void:
-	_write(_Json.stringify([STEP] + data) if _reads_steps else message_packet("$step", data))
+	_write(_Json.stringify([STEP] + data))
 
 
 func send_heartbeat(is_check := true) -> void:
@@ -182,8 +178,6 @@ func _may_have_gaps(packets: Array) -> bool:
 
 func _handle(packet: Variant, on_message: Callable) -> void:
 	match _Json.parse(packet) if packet is String else [MESSAGE, BINARY, packet]:
-		[HEARTBEAT]:
-			_on_echo(null, null)
 		[HEARTBEAT, var number]:
 			_on_echo(number, null)
 		[HEARTBEAT, var number, var handled, ..]:
@@ -228,7 +222,6 @@ func _handle_notice(message_name: String, data: Variant) -> bool:
 	elif message_name == "$limits":
 		upload_bytes_max = notice.messageBytes
 		packet_rate = notice.get("packetsPerSecond", DEFAULT_PACKET_RATE)
-		_reads_steps = notice.get("steps", false)
 	elif notice.get("bytes", 0) >= _download_bytes_max:
 		# In a browser, Godot would drop it without closing.
 		_refuse_download()
@@ -287,8 +280,8 @@ func _on_closed(code: int) -> void:
 	elif detail == CLOSE_BY_GODOT:
 		_refuse_download()
 	elif detail == CLOSE_TAKEN_OVER:
-		# Godot drops the messages that it reads together with a close. Older servers do not wait
-		# between `$left` and the close, and a reconnect would take the seat back.
+		# Godot drops the messages that it reads together with a close, so `$left` may be lost. A
+		# reconnect would take the seat back.
 		final_error = RoomraftError.new("REMOVED", "another connection has taken this seat")
 	elif code == CLOSE_TOO_LARGE:
 		message += ": a packet exceeds its message size limit"

@@ -62,7 +62,7 @@ var _is_polling := false
 var _connected_at := 0.0
 # How many connections in a row were short-lived.
 var _short_lived_count := 0
-# Grows after each heartbeat timeout: older servers do not announce a large state.
+# Grows after each heartbeat timeout: a line may be slower than the timeout assumes.
 var _tolerance := 1
 var _relayed_past := ""
 
