@@ -1,10 +1,9 @@
-//! Derives the cluster's health from one node's `/status`. Compatible with the responses of older releases.
+//! Derives the cluster's health from one node's `/status`.
 
-use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Failure, output};
-use crate::{health::ProblemKind, util::printable};
+use crate::util::printable;
 
 /// Fails if the cluster is unavailable or degraded.
 pub(super) fn check(status: &Value) -> Result<(), Failure> {
@@ -25,18 +24,13 @@ pub(super) fn problems(status: &Value) -> Vec<String> {
     described(status, |_| true)
 }
 
-/// The node decides, since it may be newer than this command. Nodes up to 0.1.10 do not say.
+/// The node decides, since it may be newer than this command.
 fn fails_check(problem: &Value) -> bool {
-    let by_kind = || ProblemKind::deserialize(&problem["kind"]).map_or(true, ProblemKind::fails_check);
-    problem["failsCheck"].as_bool().unwrap_or_else(by_kind)
+    problem["failsCheck"] != false
 }
 
 fn described(status: &Value, counts: fn(&Value) -> bool) -> Vec<String> {
-    if status["problems"].is_array() {
-        return list(status, "problems").filter(|problem| counts(problem)).map(describe).collect();
-    }
-    let failed = status["failed_rooms"].as_u64().filter(|count| *count > 0);
-    failed.map(|count| format!("{count} rooms could not be restored")).into_iter().collect()
+    list(status, "problems").filter(|problem| counts(problem)).map(describe).collect()
 }
 
 fn describe(problem: &Value) -> String {
@@ -102,7 +96,7 @@ mod tests {
 
     fn with(pointer: &str, value: Value) -> Result<(), Failure> {
         let mut status = json!({
-            "quorum": true, "failed_rooms": 0, "registry_error": null, "problems": null,
+            "quorum": true, "registry_error": null, "problems": [],
             "members": [{ "server_id": "s1", "reachable": true }],
             "servers": [{ "serverId": "s1", "status": "online" }],
         });
@@ -113,7 +107,7 @@ mod tests {
     #[test]
     fn health_check_distinguishes_healthy_from_degraded_and_unavailable() {
         assert!(with("/quorum", json!(true)).is_ok());
-        assert!(matches!(with("/failed_rooms", json!(1)), Err(Failure::Degraded(_))));
+        assert!(matches!(with("/problems", json!([{ "failsCheck": true }])), Err(Failure::Degraded(_))));
         assert!(matches!(with("/members/0/reachable", json!(false)), Err(Failure::Degraded(_))));
         assert!(matches!(with("/members/0/server_id", json!("s2")), Err(Failure::Degraded(_))));
         assert!(matches!(with("/quorum", json!(false)), Err(Failure::Fault(_))));
@@ -126,7 +120,5 @@ mod tests {
         let passes = |problem| with("/problems", json!([problem])).is_ok();
         assert!(passes(json!({ "kind": "of_a_later_release", "failsCheck": false })));
         assert!(!passes(json!({ "kind": "overloaded_server", "failsCheck": true })));
-        assert!(passes(json!({ "kind": "overloaded_server" })));
-        assert!(!passes(json!({ "kind": "failed_room" })));
     }
 }

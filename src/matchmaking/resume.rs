@@ -39,16 +39,12 @@ impl ResumeKey {
     pub(super) fn verify(&self, token: &str, login: Option<&PlayerId>, now_ms: u64) -> Option<TicketId> {
         let (signature, claims) = token.split_once('.')?;
         let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
-        let is_signed = |has_login| hmac::verify(&self.for_hmac(), &signed_text(claims, has_login), &signature).is_ok();
+        hmac::verify(&self.for_hmac(), &signed_text(claims, login.is_some()), &signature).ok()?;
         let (signed_ms, id) = claims.split_once('.')?;
         let (entered_us, player_id) = id.split_once('.')?;
         let id = TicketId { player_id: player_id.parse().ok()?, entered_us: entered_us.parse().ok()? };
-        let is_callers = match login {
-            // Also accept a signature without the `login.` prefix, because older releases omit the prefix.
-            Some(login) => *login == id.player_id && (is_signed(true) || is_signed(false)),
-            // An anonymous player is identified by the token alone.
-            None => is_signed(false),
-        };
+        // An anonymous player is identified by the token alone.
+        let is_callers = login.is_none_or(|login| *login == id.player_id);
         (is_callers && now_ms.saturating_sub(signed_ms.parse().ok()?) <= VALID_MS).then_some(id)
     }
 

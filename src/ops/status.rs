@@ -5,7 +5,6 @@ use std::time::Duration;
 use axum::{
     Json,
     extract::State,
-    http::{HeaderMap, header::USER_AGENT},
     response::{IntoResponse, Response},
 };
 use futures_util::future::try_join;
@@ -146,15 +145,12 @@ struct Players {
     relayed: usize,
 }
 
-pub(super) async fn status(State(state): State<OpsState>, headers: HeaderMap) -> Response {
+pub(super) async fn status(State(state): State<OpsState>) -> Response {
     let adapter = state.manager.adapter();
     let server_id = &state.manager.options().server_id;
     let read = try_join(adapter.servers(Consistency::Local), adapter.totals(server_id));
-    let (cluster, read, mut problems) =
+    let (cluster, read, problems) =
         tokio::join!(state.node.cluster(), timeout(READ_TIMEOUT, read), state.manager.health_within(READ_TIMEOUT));
-    if is_from_earlier_command(&headers) {
-        problems.retain(|problem| problem.kind != ProblemKind::OverloadedServer);
-    }
     let read = match read {
         Ok(read) => read.map_err(|error| error.to_string()),
         Err(_) => Err(format!("the backend did not answer within {} s", READ_TIMEOUT.as_secs())),
@@ -182,12 +178,6 @@ pub(super) async fn status(State(state): State<OpsState>, headers: HeaderMap) ->
         registry_error,
     })
     .into_response()
-}
-
-/// The `status --check` of 0.1.9 and earlier fails on a problem that it does not know, and an update waits for it. Those
-/// commands send the name of their HTTP library. Delete this once updates from 0.1.9 are no longer tested.
-fn is_from_earlier_command(headers: &HeaderMap) -> bool {
-    headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"ureq/"))
 }
 
 /// Counts the rooms or servers that have one kind of problem.

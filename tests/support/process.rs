@@ -351,7 +351,7 @@ pub async fn http(ops: &str, path: &str) -> Result<Value, String> {
     let url = format!("http://{ops}{path}");
     let is_far = ops.parse::<SocketAddr>().is_ok_and(|address| !address.ip().is_loopback());
     tokio::task::spawn_blocking(move || {
-        let mut request = ureq::get(&url).header("user-agent", "test");
+        let mut request = ureq::get(&url);
         if is_far {
             request = request.header("x-roomraft-token", &*TOKEN);
         }
