@@ -88,21 +88,9 @@ impl CertificateFile {
         &self.content.value
     }
 
-    /// Returns the content normalized for strict PEM parsers.
+    /// Returns the file's text in UTF-8.
     pub(crate) fn pem(&self) -> &[u8] {
-        &self.content.pem
-    }
-
-    /// Returns a warning if the file has certificates that could not be read.
-    pub(crate) fn skipped(&self) -> Option<String> {
-        let read = self.certificates().len();
-        let present = pem::certificate_count(self.pem());
-        (read < present).then(|| {
-            format!(
-                "{self}: only {read} of {present} certificates are used: each must be complete and begin with the line \
-                 -----BEGIN CERTIFICATE-----"
-            )
-        })
+        self.content.pem.as_bytes()
     }
 
     pub(crate) fn missing_usage(&self, usage: Usage) -> Option<String> {

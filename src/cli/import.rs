@@ -70,7 +70,7 @@ fn read(path: &Path) -> Result<RoomFile, String> {
     let text = if path == STANDARD_STREAM {
         let mut bytes = Vec::new();
         io::stdin().read_to_end(&mut bytes).map_err(|error| format!("cannot read standard input ({error})"))?;
-        text_file::decode(bytes).ok_or("standard input is not UTF-8")?
+        text_file::decode(&bytes).ok_or("standard input is not UTF-8")?
     } else {
         text_file::read(path)?
     };

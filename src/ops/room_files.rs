@@ -25,7 +25,7 @@ pub(super) async fn read(body: Body) -> Result<RoomFile, (StatusCode, String)> {
     let bytes = timeout(UPLOAD_TIME, to_bytes(body, FILE_BYTES_MAX)).await.map_err(late)?.map_err(|error| {
         (StatusCode::PAYLOAD_TOO_LARGE, format!("cannot read the file ({error}): it may have {FILE_BYTES_MAX} bytes"))
     })?;
-    let parsed = blocking(move || RoomFile::parse(&text_file::decode(bytes.into()).ok_or("it is not saved as UTF-8")?));
+    let parsed = blocking(move || RoomFile::parse(&text_file::decode(&bytes).ok_or("it is not saved as UTF-8")?));
     let parsed = parsed.await.unwrap_or_else(|error| Err(error.to_string()));
     parsed.map_err(|problem| (StatusCode::BAD_REQUEST, format!("the body is not an exported room: {problem}")))
 }

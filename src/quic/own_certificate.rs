@@ -18,8 +18,7 @@ pub(super) struct OwnCertificate {
 impl OwnCertificate {
     /// Logs any problems with the certificate files, and starts monitoring their expiry.
     pub(super) fn monitor(&self, server_id: &ServerId) -> [ExpiryMonitor; 2] {
-        let refusal = certificate_flaw(&self.chain, server_id).or_else(|| self.distrust());
-        for warning in [self.authorities.skipped(), self.chain.skipped(), refusal].into_iter().flatten() {
+        if let Some(warning) = certificate_flaw(&self.chain, server_id).or_else(|| self.distrust()) {
             warn_once_a_day(&warning);
         }
         [&self.authorities, &self.chain].map(ExpiryMonitor::start)

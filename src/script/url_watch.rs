@@ -6,13 +6,7 @@ use std::sync::Arc;
 
 use rquickjs::{Ctx, Exception, Function, Object, Result, Value};
 
-use super::{
-    calls::HookScope,
-    fault::OrFault,
-    program::Program,
-    url_reads::URL,
-    walk,
-};
+use super::{calls::HookScope, fault::OrFault, program::Program, url_reads::URL, walk};
 
 /// Call this after the script's module has run, so that its polyfill is there.
 pub(super) fn install<'js>(globals_js: &Object<'js>, program: Arc<Program>, scope: Arc<HookScope>) -> Result<()> {

@@ -26,7 +26,7 @@ impl Files {
     fn new() -> Self {
         let (folder, key) = (tempfile::tempdir().expect("a folder"), KeyPair::generate().expect("a key"));
         let files = Self { folder, issuer: authority(), key };
-        files.write("ca", &format!("\u{feff}{}{}", authority().pem().trim_end(), files.issuer.pem()));
+        files.write("ca", &format!("\u{feff}{}{}", authority().pem(), files.issuer.pem()));
         files.write("key", &format!("\u{feff}{}", files.key.serialize_pem()));
         files
     }
@@ -138,7 +138,7 @@ async fn error_for_an_unusable_key_includes_the_file_and_the_cause() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn redis_pem_files_are_repaired_and_monitored() {
+async fn redis_pem_files_are_read_and_monitored() {
     let files = Files::new();
     files.issue("127.0.0.1", |params| params.not_after = date_time_ymd(1970, 1, 1) + tomorrow());
     files.write("clean", &(files.issuer.pem() + &files.key.serialize_pem()));

@@ -63,9 +63,6 @@ async fn load(files: &GatewayTls) -> Result<Loaded, GatewayError> {
     for flaw in nameless.into_iter().chain(chain.missing_usage(Usage::Server)) {
         tracing::warn!("{flaw}, so browsers refuse it");
     }
-    if let Some(warning) = chain.skipped() {
-        tracing::warn!("{warning}");
-    }
     Ok(Loaded { config: Arc::new(config), _expiry: ExpiryMonitor::start(&chain) })
 }
 

@@ -60,7 +60,7 @@ fn toml_problem(text: &str, error: &toml::de::Error) -> String {
     }
     let start = error.span().map_or(0, |span| span.start.min(text.len()));
     let index = text.bytes().take(start).filter(|byte| *byte == b'\n').count();
-    let line = text.trim_start_matches('\u{feff}').lines().nth(index).unwrap_or_default();
+    let line = text.lines().nth(index).unwrap_or_default();
     let name = leading_name(line.trim_start());
     let key = if flag_names().iter().any(|flag| flag == name) { format!(", key {name}") } else { String::new() };
     format!("line {}{key}: {}{}", index + 1, error.message(), hint(line))

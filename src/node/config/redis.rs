@@ -65,7 +65,7 @@ fn tls(given: &NodeArguments, findings: &mut Findings) -> Result<RedisTls, Confi
     let files = pair("redis-cert", given.redis_cert.as_ref(), "redis-key", given.redis_key.as_ref())?;
     if let Some((cert, key)) = files {
         let chain = CertificateFile::chain("redis-cert", &cert).map_err(unusable("redis-cert"))?;
-        tls.identity = Some((chain.pem().to_vec(), chain.read_key(&key).map_err(unusable("redis-key"))?.pem));
+        tls.identity = Some((chain.pem().to_vec(), chain.read_key(&key).map_err(unusable("redis-key"))?.pem.into()));
         findings.warnings.extend(chain.missing_usage(Usage::Client));
         findings.redis_certificates.push(chain);
     }

@@ -1,29 +1,13 @@
-//! Handles secrets, keys, certificates and settings that editors, shells or env files have mangled.
+//! Reads the secrets, keys, certificates and settings that operators have saved, and names what is wrong with them.
 //!
-//! PEM text is repaired (`pem`). Secrets and settings are refused and never cleaned (`flaw`): without its byte order
-//! mark a secret is another secret, and without its carriage return a path is another folder.
+//! Nothing is repaired: without its byte order mark a secret is another secret, and without its carriage return a path
+//! is another folder.
 
 pub(crate) mod flaw;
 pub(crate) mod pem;
 pub(crate) mod text_file;
 
 use std::path::Path;
-
-/// Converts bytes to text, dropping byte order marks and NUL bytes. Keys are ASCII, so this also decodes UTF-16.
-pub(crate) fn normalize(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).replace(['\0', '\u{feff}', '\u{200b}', char::REPLACEMENT_CHARACTER], "")
-}
-
-fn without_comments(text: &str) -> String {
-    // Two slashes alone do not mark a comment, because a line of base64 may begin with them.
-    let is_comment = |line: &str| ["#", ";", "// ", "//--"].iter().any(|mark| line.trim_start().starts_with(mark));
-    text.split_inclusive(['\n', '\r']).filter(|line| !is_comment(line)).collect()
-}
-
-/// Undoes the escapes of JSON strings and env files.
-fn unescape(text: &str) -> String {
-    text.replace("\\n", "\n").replace("\\r", "\n").replace('\\', "")
-}
 
 /// Formats a path for logging. A user may pass a key or secret where a file name is expected, so a path that looks like
 /// a key or secret is redacted.

@@ -33,7 +33,7 @@ pub(super) fn keys(text: &str) -> Result<KeyFile, String> {
 fn pem_by_id(object: &Map<String, Value>) -> Option<Result<KeyFile, String>> {
     let is_pem = |value: &Value| value.as_str().is_some_and(|text| text.starts_with("-----BEGIN"));
     let key = |(id, text): (&String, &Value)| {
-        let key = pem::keys(text.as_str().unwrap_or_default().as_bytes())?.keys.into_iter().next().ok_or(NO_KEY)?;
+        let key = pem::keys(text.as_str().unwrap_or_default())?.keys.into_iter().next().ok_or(NO_KEY)?;
         Ok(Key { id: Some(id.clone()), ..key })
     };
     (!object.is_empty() && object.values().all(is_pem)).then(|| set(object.iter().map(key)))

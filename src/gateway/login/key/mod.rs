@@ -47,8 +47,8 @@ pub(in crate::gateway) struct Key {
 /// Errors name the cause and never quote the file.
 impl KeyFile {
     pub(super) fn public(bytes: &[u8]) -> Result<Self, String> {
-        let text = saved_text::normalize(bytes);
-        if text.trim_start().starts_with(['{', '[']) { json::keys(&text) } else { pem::keys(bytes) }
+        let text = saved_text::pem::text(bytes)?;
+        if text.trim_start().starts_with(['{', '[']) { json::keys(&text) } else { pem::keys(&text) }
     }
 
     pub(super) fn secret(bytes: &[u8]) -> Result<Self, String> {

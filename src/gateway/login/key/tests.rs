@@ -60,7 +60,6 @@ fn public_key_is_read_from_pem_and_jwk() {
     for form in [
         PEM.to_owned(),
         PEM.replace('\n', "\r\n"),
-        PEM.replace('\n', "\\n"),
         PEM.replace('\n', " "),
         block("RSA PUBLIC KEY", &binary()[24..]),
         jwk().to_string(),
@@ -101,6 +100,7 @@ fn error_explains_why_a_key_is_unusable() {
         ("the upstream server closed the connection".to_owned(), "check its download"),
         (json!({ "detail": "This request needs an API key" }).to_string(), "check its download"),
         (PEM[..200].to_owned(), "damaged"),
+        (PEM.replace('\n', "\\n"), "a line of its own"),
         (PEM.to_owned() + &PEM[..200], "damaged"),
         (block("RSA PUBLIC KEY", &short_rsa), "2048"),
         (KeyPair::generate().unwrap().serialize_pem(), "private"),
