@@ -136,9 +136,9 @@ static class Stepping
             switch (key)
             {
                 case "sent":
-                    var steps = _network.Sockets.SelectMany(socket => socket.Messages).Skip(_checkedCount).ToList();
+                    var steps = _network.Sockets.SelectMany(socket => socket.Sent).Where(packet => packet[0].As<int>() == 8).Skip(_checkedCount).ToList();
                     _checkedCount += steps.Count;
-                    return JsonValue.From(steps.Select(message => message["data"]).ToList());
+                    return JsonValue.From(steps.Select(packet => packet.Values.Skip(1).ToList()).ToList());
                 case "effects": return JsonValue.From(_effects);
                 case "unsmoothed": return JsonValue.From(_network.Warnings.Select(text => text.Split('"')[1]).ToList());
                 case "stalled": return JsonValue.From(_me.IsStalled);
