@@ -39,11 +39,7 @@ impl StoreStatus {
             StoreLevel::Filling => ("filling up", "from 90% it refuses new rooms that can sleep"),
             StoreLevel::Full => ("full", "refuses new rooms that can sleep, and saves beyond the quota"),
         };
-        let remedy = if self.quota_is_stated {
-            "raise --store-quota-bytes (embedded: `RaftAdapter::with_store_quota`)"
-        } else {
-            "give the nodes more disk space"
-        };
+        let remedy = if self.quota_is_stated { "raise --store-quota-bytes" } else { "give the nodes more disk space" };
         let stored = megabytes(self.bytes);
         let quota = megabytes(self.quota_bytes?);
         Some(format!("the store is {state} ({stored} of {quota} MB), and {effect}: delete rooms, or {remedy}"))

@@ -14,10 +14,7 @@ pub enum GatewayError {
         source: io::Error,
     },
     /// The certificate or its key cannot be used.
-    #[error(
-        "cannot use {certificate} and {key} for wss://: {source}: check --gateway-tls-cert and --gateway-tls-key \
-         (embedded: `GatewayConfig::tls`)"
-    )]
+    #[error("cannot use {certificate} and {key} for wss://: {source}: check --gateway-tls-cert and --gateway-tls-key")]
     Tls {
         /// The certificate file.
         certificate: String,
@@ -42,6 +39,6 @@ impl GatewayError {
 fn advice(source: &io::Error) -> &'static str {
     match source.get_ref() {
         Some(cause) if cause.is::<InvalidOption>() => "",
-        _ => ": give --gateway another address, or stop what uses it (embedded: `GatewayConfig::listen`)",
+        _ => ": give --gateway another address, or stop what uses it",
     }
 }

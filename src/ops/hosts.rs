@@ -17,10 +17,7 @@ pub(super) fn problem(headers: &HeaderMap, names: &[String]) -> Option<String> {
         || names.iter().any(|name| name.eq_ignore_ascii_case(host) || name.eq_ignore_ascii_case(&given));
     (!is_known).then(|| {
         let host: String = given.chars().take(64).collect();
-        format!(
-            "{host:?} is not a known name of this node: use its address, or add the name to --ops-hosts \
-                (embedded: `OpsOptions::hosts`)"
-        )
+        format!("{host:?} is not a known name of this node: use its address, or add the name to --ops-hosts")
     })
 }
 

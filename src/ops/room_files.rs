@@ -39,10 +39,7 @@ pub(super) fn refusal(error: &AdapterError) -> (StatusCode, String) {
         ),
         AdapterError::TooLarge { bytes, limit, .. } => (
             StatusCode::PAYLOAD_TOO_LARGE,
-            format!(
-                "the snapshot has {bytes} bytes: reduce it to {limit}, or raise --room-snapshot-bytes-max \
-                (embedded: `RaftConfig::snapshots` or `RedisOptions::snapshots`)"
-            ),
+            format!("the snapshot has {bytes} bytes: reduce it to {limit}, or raise --room-snapshot-bytes-max"),
         ),
         AdapterError::Rejected(Rejection::RoomUnknown(_)) => (StatusCode::NOT_FOUND, error.to_string()),
         AdapterError::Rejected(Rejection::StoreFull) => (StatusCode::INSUFFICIENT_STORAGE, error.to_string()),

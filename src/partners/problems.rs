@@ -35,10 +35,7 @@ impl Partners {
             let (server, address) =
                 chosen.first().map(|partner| (&partner.server().server_id, partner.peer().address()))?;
             let own = &self.inner.manager.options().server_id;
-            format!(
-                "{own} does not reach {server} at {address}: both need a --relay address that is open for UDP \
-                (embedded: `RelayOptions::listen`)"
-            )
+            format!("{own} does not reach {server} at {address}: both need a --relay address that is open for UDP")
         } else {
             self.inner
                 .copies

@@ -53,10 +53,7 @@ pub enum QuicError {
     #[error("the exchange of frames failed: {0}")]
     Malformed(String),
     /// This node's own socket failed.
-    #[error(
-        "cannot listen on {address} for other nodes: {reason}: use another --listen address, or stop what uses it \
-        (embedded: `RaftConfig::listen`)"
-    )]
+    #[error("cannot listen on {address} for other nodes: {reason}: use another --listen address, or stop what uses it")]
     Bind {
         /// This node's address.
         address: String,

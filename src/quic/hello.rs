@@ -79,7 +79,7 @@ pub enum Refusal {
     /// The nodes belong to different clusters.
     #[error(
         "node {server_id} belongs to cluster {theirs}, the other node to cluster {ours}: check --peers, or give a new \
-         node an empty --data-dir (embedded: `RaftConfig::peers` and `data_dir`)"
+         node an empty --data-dir"
     )]
     ForeignCluster {
         /// The cluster of the node that refuses.

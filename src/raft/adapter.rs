@@ -161,7 +161,7 @@ impl RaftAdapter {
             let address = self.options.node.own_address();
             format!(
                 "the leader: a majority runs, so check that the others reach this node at {address} \
-                 (--advertise; embedded: `RaftConfig::advertise`)"
+                 (--advertise)"
             )
         } else {
             "a majority of the cluster's members".to_owned()

@@ -88,8 +88,7 @@ impl fmt::Display for RelayError {
             EndpointError::Bind(error) => {
                 write!(
                     f,
-                    "cannot take players of other servers on {}: {error}: give --relay another address \
-                     (embedded: `RelayOptions::listen`)",
+                    "cannot take players of other servers on {}: {error}: give --relay another address",
                     self.listen
                 )
             }

@@ -13,10 +13,7 @@ pub enum ServerError {
     #[error(transparent)]
     Relay(#[from] RelayError),
     /// The ops listener's address cannot be used.
-    #[error(
-        "--ops: cannot listen on {address} ({source}): stop what uses it, or give another address \
-        (embedded: `OpsOptions::new`)"
-    )]
+    #[error("--ops: cannot listen on {address} ({source}): stop what uses it, or give another address")]
     Ops {
         /// The address that could not be bound.
         address: std::net::SocketAddr,

@@ -45,8 +45,7 @@ fn obstacle(status: &RaftStatus) -> Option<String> {
     let (own, others): (Vec<_>, Vec<_>) =
         status.members.iter().filter(|member| member.voter).partition(|voter| voter.node_id == status.node_id);
     if others.is_empty() {
-        let fix = "start another node with this one among its --peers first, or just end this process \
-            (embedded: `RaftConfig::peers`)";
+        let fix = "start another node with this one among its --peers first, or just end this process";
         return Some(format!("it is its cluster's only voter: {fix}"));
     }
     let silent: Vec<_> = others.iter().filter(|voter| !voter.reachable).collect();

@@ -25,13 +25,13 @@ fn own_address(listen: IpAddr) -> IpAddr {
         tracing::info!(
             %address,
             "players on other servers are redirected here by this address: \
-             if they cannot reach it, set --public-address (embedded: `ManagerOptions::server_address`)"
+             if they cannot reach it, set --public-address"
         );
         return address;
     }
     tracing::warn!(
         "this machine has no network: players on other servers are redirected here by 127.0.0.1, which only works on this \
-         machine: set --public-address (embedded: `ManagerOptions::server_address`)"
+         machine: set --public-address"
     );
     IpAddr::V4(Ipv4Addr::LOCALHOST)
 }

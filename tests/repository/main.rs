@@ -5,7 +5,6 @@
 mod check;
 mod code_map;
 mod dependencies;
-mod flag_advice;
 mod left_out;
 mod manual;
 mod packaging;

@@ -59,7 +59,7 @@ async fn refused_joins_of_each_kind_log_one_warning_with_the_field() {
         }
         eventually("the warning", async || log.lines(WARNING) > 0).await;
         sleep(Duration::from_secs(1)).await;
-        assert_eq!((log.lines(WARNING), log.lines("ManagerOptions::capacity")), (1, 1), "{room_id:?}");
+        assert_eq!((log.lines(WARNING), log.lines("raise --capacity")), (1, 1), "{room_id:?}");
         manager.stop(false).await.expect("memory");
     }
 }

@@ -112,10 +112,7 @@ impl Transfer<'_> {
         if let Err(AdapterError::TooLarge { bytes, .. }) =
             encode_snapshot(&snapshot, &SavedLogins::default(), self.bytes_max)
         {
-            return Ok(Fate::Failed(format!(
-                "its snapshot has {bytes} bytes: raise --room-snapshot-bytes-max \
-                 (embedded: `RaftConfig::snapshots` or `RedisOptions::snapshots`)"
-            )));
+            return Ok(Fate::Failed(format!("its snapshot has {bytes} bytes: raise --room-snapshot-bytes-max")));
         }
         let room_id = &room.room_id;
         let [begun, done] = ["begun", "done"]

@@ -60,10 +60,7 @@ fn exceeded_limit(state: &Value) -> Option<String> {
     let bytes = text.len();
     let limit = SnapshotTerms::default().bytes_max;
     if bytes > limit {
-        return Some(format!(
-            "the state has {bytes} bytes: above {limit}, saving needs `--room-snapshot-bytes-max` \
-            (embedded: `RaftConfig::snapshots` or `RedisOptions::snapshots`)"
-        ));
+        return Some(format!("the state has {bytes} bytes: above {limit}, saving needs `--room-snapshot-bytes-max`"));
     }
     check_readable(text.as_bytes()).err().map(|problem| format!("the state cannot be saved: {problem}"))
 }

@@ -55,8 +55,7 @@ impl AddressLimit {
             tracing::warn!(
                 %address, limit,
                 "an address has more connections than --connections-per-address allows, and further ones are refused. \
-                 If it is a proxy, name it in --trusted-proxies. This is logged only once \
-                 (embedded: `GatewayConfig::connections_per_address` and `trusted_proxies`)"
+                 If it is a proxy, name it in --trusted-proxies. This is logged only once"
             );
         }
         Err(format!("your network address has {limit} connections already, which is the limit: close some"))

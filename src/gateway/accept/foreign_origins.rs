@@ -41,8 +41,7 @@ pub(super) fn screen(headers: &mut HeaderMap, listed: &[WebOrigin], is_dev: bool
         log_limited!(
             info,
             ?origin,
-            "the cookies and credentials of another host's page are ignored: if it is yours, list it in --origins \
-             (embedded: `GatewayConfig::origins`)"
+            "the cookies and credentials of another host's page are ignored: if it is yours, list it in --origins"
         );
     }
     true

@@ -65,7 +65,7 @@ impl Caller {
                 server = %record.server_id,
                 address = %record.player_address(),
                 "a player could not reach a running server at its public address, and is relayed instead: check its \
-                 --public-address and --public-port (embedded: `ManagerOptions::server_address` and `server_port`)"
+                 --public-address and --public-port"
             );
         }
     }

@@ -206,7 +206,7 @@ impl RoomQuota {
             log_limited!(
                 warn, %address,
                 "the servers' last places are kept from an address with many rooms: raise --capacity. If it is a proxy, \
-                 list it in --trusted-proxies (embedded: `ManagerOptions::capacity`, `GatewayConfig::trusted_proxies`)"
+                 list it in --trusted-proxies"
             );
             return "the servers are nearly full, and your network address has more rooms than are free: join an existing \
                     room, or wait until one ends"
@@ -214,8 +214,7 @@ impl RoomQuota {
         }
         log_limited!(
             warn, %address, limit,
-            "an address has reached --rooms-per-address. If it is a proxy, list it in --trusted-proxies \
-             (embedded: `ServerBuilder::rooms_per_address`, `GatewayConfig::trusted_proxies`)"
+            "an address has reached --rooms-per-address. If it is a proxy, list it in --trusted-proxies"
         );
         format!(
             "your network address has {limit} rooms, with its matches and tickets, which is the limit (--rooms-per-address): \

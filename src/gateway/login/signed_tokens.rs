@@ -169,11 +169,10 @@ fn unexpected_audience(audience: &Value) -> AuthError {
     WARNING.call_once(|| {
         tracing::warn!(
             %audience,
-            "refusing tokens that have an aud: if this one is your game's, set --jwt-audience (embedded: \
-             `SignedTokens::issued_for`)"
+            "refusing tokens that have an aud: if this one is your game's, set --jwt-audience"
         );
     });
-    AuthError("the token has an aud, and this server has no --jwt-audience (`SignedTokens::issued_for`)".to_owned())
+    AuthError("the token has an aud, and this server has no --jwt-audience".to_owned())
 }
 
 /// Parses the claims of a verified token. Parsing is lenient, because a user's name may end in a lone UTF-16 surrogate.

@@ -85,11 +85,7 @@ pub(super) fn of_servers(servers: &[ServerRegistration]) -> Option<HealthFinding
     };
     let full: Vec<_> = room_types.into_iter().filter(is_full).collect();
     let is_memory = full.iter().any(|room_type| lacks_memory(servers, room_type));
-    let remedy = if is_memory {
-        LACKS_MEMORY
-    } else {
-        "add servers, or raise --capacity (embedded: `ManagerOptions::capacity`)"
-    };
+    let remedy = if is_memory { LACKS_MEMORY } else { "add servers, or raise --capacity" };
     let names: Vec<_> = full.iter().map(|full| full.defined().to_string()).collect();
     let message = format!("no server has capacity for a room of type {}: {remedy}", names.join(", "));
     (!full.is_empty()).then(|| HealthFinding::new(ProblemKind::NoCapacity, message))

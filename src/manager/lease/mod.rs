@@ -237,7 +237,7 @@ impl LeaseKeeper {
         (other.status != ServerStatus::Offline && here != there).then(|| {
             format!(
                 "the processes at {here} and {there} have the same server id, and this one waits until the other stops: give \
-                 each its own --server-id, and do not copy data directories (embedded: `ManagerOptions::server_id`)"
+                 each its own --server-id, and do not copy data directories"
             )
         })
     }

@@ -101,7 +101,7 @@ impl Mover {
                 tracing::warn!(
                     target = %target.server_id, %room_type,
                     "a server has spare CPU, but gets no rooms, because it runs another script or executable: give \
-                     separate builds of one release the same --game-release (embedded: `ManagerOptions::release`)"
+                     separate builds of one release the same --game-release"
                 );
             }
             is_suited && is_same

@@ -216,7 +216,7 @@ impl Watched {
                 }
             }
             let problem = "fast failover needs two other servers that reach this one's --relay port by TCP: \
-                           see its log (embedded: `RelayOptions::listen`)";
+                           see its log";
             let problem = HealthProblem::of_server(ProblemKind::NoWitnesses, problem);
             let _listed = (!is_enough).then(|| self.manager.own_health().report(problem));
             drop(count.wait_for(|count| (count.watching >= WITNESSES) != is_enough).await);

@@ -102,10 +102,7 @@ impl Admission {
         let cause = gate.rejected().await;
         let message = self.save(cause.clone()).await.unwrap_or_else(|error| {
             let path = self.storage.data_dir().display();
-            format!(
-                "{path} cannot be used ({cause}) or written ({error}): start this node with an empty --data-dir \
-                (embedded: `RaftConfig::data_dir`)"
-            )
+            format!("{path} cannot be used ({cause}) or written ({error}): start this node with an empty --data-dir")
         });
         error!("{message}");
         fatal.send_replace(Some(message));

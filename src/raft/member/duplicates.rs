@@ -114,10 +114,7 @@ impl Duplicates {
 /// Logs that a duplicate process was rejected, and returns the message.
 fn report(first: &str, second: &str) -> String {
     let cause = Cause::Copy { first: first.to_owned(), second: second.to_owned() };
-    let text = format!(
-        "{cause}: the second is refused, start it with an empty --data-dir \
-        (embedded: `RaftConfig::data_dir`)"
-    );
+    let text = format!("{cause}: the second is refused, start it with an empty --data-dir");
     log_limited!(warn, "{text}");
     text
 }

@@ -49,8 +49,7 @@ pub enum RaftNodeError {
     /// The node has permanently left its cluster.
     #[error(
         "this node has left cluster {cluster_id} for good, and its data directory {path} cannot be used any more: \
-         delete it, or give another --data-dir, and start again to join as a new node \
-         (embedded: `RaftConfig::data_dir`)"
+         delete it, or give another --data-dir, and start again to join as a new node"
     )]
     Left {
         /// The cluster.

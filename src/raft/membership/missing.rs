@@ -56,7 +56,7 @@ impl fmt::Display for News {
             (names, Some(0)) => write!(
                 f,
                 "no further node may be lost: {names} not answering. Start them again, or new nodes with the same \
-                 --server-id and an empty data directory (embedded: `RaftConfig::server_id`)"
+                 --server-id and an empty data directory"
             ),
             (names, Some(spare)) => write!(f, "{names} not answering: {spare} more may be lost"),
         }

@@ -162,8 +162,7 @@ impl Membership {
         {
             let at = self.member(other.node).map(|member| member.addr).unwrap_or_default();
             return JoinAnswer::Refused(format!(
-                "the server id {server_id} is used by the node at {at}: choose another --server-id, or stop that node \
-                 (embedded: `RaftConfig::server_id`)"
+                "the server id {server_id} is used by the node at {at}: choose another --server-id, or stop that node"
             ));
         }
         info!(server = %member.server_id, address = %member.addr, "adding a node, or updating its address");
@@ -329,7 +328,7 @@ impl FirstSeen {
 pub(crate) fn no_quorum_without(silent: &str) -> String {
     format!(
         "{silent} does not answer, and without this node too the others would be no majority: start {silent} again first, \
-         or another node with its --server-id in its place (embedded: `RaftConfig::server_id`)"
+         or another node with its --server-id in its place"
     )
 }
 

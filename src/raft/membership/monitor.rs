@@ -266,7 +266,7 @@ impl MemberMonitor {
                 duplicated.insert(*node);
                 let cause = Cause::Copy { first: first.clone(), second: member.addr.clone() };
                 if logged.insert(cause.to_string()) {
-                    warn!("{cause}: start one of them with an empty --data-dir (embedded: `RaftConfig::data_dir`)");
+                    warn!("{cause}: start one of them with an empty --data-dir");
                 }
             }
         }

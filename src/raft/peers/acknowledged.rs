@@ -73,11 +73,7 @@ impl Acknowledged {
 
 fn lost_entries(address: &str) -> RPCError<TypeConfig> {
     let problem = format!("the node at {address} has lost log entries that it had acknowledged");
-    log_limited!(
-        warn,
-        "{problem}: unless it rejoins as a new member by itself, restart it with an empty --data-dir \
-        (embedded: `RaftConfig::data_dir`)"
-    );
+    log_limited!(warn, "{problem}: unless it rejoins as a new member by itself, restart it with an empty --data-dir");
     RPCError::Unreachable(Unreachable::from_string(problem))
 }
 

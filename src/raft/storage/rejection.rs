@@ -114,7 +114,7 @@ impl Rejection {
         if cause.is_copy() {
             return format!(
                 "{cause}. This one came second and is refused: move {path} away or give an empty --data-dir, and it joins as a \
-                 new member (embedded: `RaftConfig::data_dir`)"
+                 new member"
             );
         }
         format!(

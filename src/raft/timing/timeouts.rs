@@ -95,8 +95,7 @@ impl Settings {
         let lines = too_short.map(|(flag, _, value, round_trip, needed)| {
             let [value, round_trip, needed] = [value, round_trip, needed].map(|time| time.as_millis());
             format!(
-                "{flag} {value} is too short for a round trip of {round_trip} ms: unset it, or set at least {needed} \
-                 (embedded: `RaftConfig::timing` or `lease`)"
+                "{flag} {value} is too short for a round trip of {round_trip} ms: unset it, or set at least {needed}"
             )
         });
         lines.reduce(|all, line| format!("{all}; {line}"))
@@ -139,10 +138,7 @@ mod tests {
         let changed = settings(600, FixedTimeouts::default());
         assert_eq!(
             changed.warning(distance(150, 150)).as_deref(),
-            Some(
-                "--lease-ms 600 is too short for a round trip of 150 ms: unset it, or set at least 750 \
-                  (embedded: `RaftConfig::timing` or `lease`)"
-            )
+            Some("--lease-ms 600 is too short for a round trip of 150 ms: unset it, or set at least 750")
         );
     }
 

@@ -25,8 +25,7 @@ pub(in crate::redis) const APPEND_ONLY: Setting = Setting {
     field: "aof_enabled:",
     risky: "0",
     problem: "rooms sleep on a Redis without an append-only file, so its crash loses their changes since \
-              its last dump: set appendonly yes, or accept that with --redis-accept-no-aof \
-              (embedded: `RedisAdapter::accept_no_aof`)",
+              its last dump: set appendonly yes, or accept that with --redis-accept-no-aof",
 };
 
 impl Setting {

@@ -103,8 +103,7 @@ impl RoomContext {
     pub(super) fn report_unlisted(&self, unlisted: &Unlisted) {
         let message = format!(
             "a room was restored without {} requests to services, which get no answer and may be lost: its snapshot had \
-             no space for them, so raise --room-snapshot-bytes-max \
-             (embedded: `RaftConfig::snapshots` or `RedisOptions::snapshots`)",
+             no space for them, so raise --room-snapshot-bytes-max",
             unlisted.count
         );
         show_in_status(&self.core, message.clone());

@@ -16,10 +16,7 @@ const WARNING_PAUSE: Duration = Duration::from_hours(1);
 /// Why a save failed. Unlike the error's text, this contains nothing of the room's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SaveFailure {
-    #[error(
-        "its snapshot has {bytes} bytes, and --room-snapshot-bytes-max allows {limit} \
-        (embedded: `RaftConfig::snapshots` or `RedisOptions::snapshots`)"
-    )]
+    #[error("its snapshot has {bytes} bytes, and --room-snapshot-bytes-max allows {limit}")]
     TooLarge { bytes: usize, limit: usize },
     #[error("its state cannot be written as JSON and read again (the log names the field)")]
     State,
@@ -103,8 +100,7 @@ impl SaveHealth {
         if warnings.admit(Instant::now()).is_some() {
             tracing::warn!(
                 room = %room_id, bytes, limit,
-                "a room's snapshot is close to the limit: \
-                 raise --room-snapshot-bytes-max (embedded: `RaftConfig::snapshots` or `RedisOptions::snapshots`)"
+                "a room's snapshot is close to the limit: raise --room-snapshot-bytes-max"
             );
         }
     }

@@ -154,8 +154,7 @@ impl Caller {
             () = room.gone.cancelled() => return unanswered("the room has ended before it was saved"),
         }
         if pending.is_refused() {
-            let problem = "the room's snapshot has no space for it: raise --room-snapshot-bytes-max \
-                (embedded: `RaftConfig::snapshots` or `RedisOptions::snapshots`)";
+            let problem = "the room's snapshot has no space for it: raise --room-snapshot-bytes-max";
             let error = RequestError::NotHandled(problem.to_owned());
             self.table.service(&pending.call.service).inspect(|service| service.note_refusal(&room.room_id, &error));
             return Err(error);

@@ -23,7 +23,7 @@ const RSA: &[Algorithm] = &[RS256, RS384, RS512, PS256, PS384, PS512];
 const PRIVATE: &str = "it is a private key: give the public one, and keep this where tokens are signed";
 const UNSUPPORTED: &str = "it is not a public key of RSA (2048 to 8192 bits), ECDSA (P-256, P-384) or Ed25519";
 const NO_KEY: &str = "it holds no public key as PEM or JWK: check its download, or convert it to PEM. Only a secret for \
-                      HS256, which nobody else knows, goes to --jwt-secret-file (in Rust, SignedTokens::from_secret)";
+                      HS256, which nobody else knows, goes to --jwt-secret-file";
 
 /// A parsed key file.
 pub(in crate::gateway) struct KeyFile {
@@ -54,9 +54,7 @@ impl KeyFile {
     pub(super) fn secret(bytes: &[u8]) -> Result<Self, String> {
         let secret = str::from_utf8(bytes).map_err(|_| "a secret for HS256 must be UTF-8 text")?.trim();
         if secret.contains("-----BEGIN") || secret.contains("\"kty\"") {
-            return Err(
-                "it is a key, not a secret: give the public key to --jwt-key (in Rust, SignedTokens::new)".into()
-            );
+            return Err("it is a key, not a secret: give the public key to --jwt-key".into());
         }
         if let Some((line, problem)) = flaw::of_secret(secret) {
             return Err(format!(

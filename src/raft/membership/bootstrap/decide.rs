@@ -54,8 +54,7 @@ pub(in crate::raft) fn decide(own: &Own, binding: &Binding, present: &[Presence]
             (None, _) => fresh(own, present),
             (Some(cluster_id), None) => Step::Bind(Binding::Joining { cluster_id }),
             (Some(one), Some(other)) => Step::Wait(format!(
-                "--peers names nodes of two clusters, {one} and {other}: list only nodes of the one to join \
-                 (embedded: `RaftConfig::peers`)"
+                "--peers names nodes of two clusters, {one} and {other}: list only nodes of the one to join"
             )),
         },
         Binding::Collecting { cluster_id } if lowest.is_none() => collecting(own, *cluster_id, present),
@@ -142,15 +141,12 @@ fn collecting(own: &Own, cluster_id: ClusterId, present: &[Presence]) -> Step {
 fn explain_waiting(own: &Own, there: usize, present: &[Presence]) -> String {
     let Own { expect, member, .. } = own;
     if let Some((one, other)) = find_same_name(own, present) {
-        return format!(
-            "two nodes have the same server id, {one} and {other}: give each its own --server-id \
-            (embedded: `RaftConfig::server_id`)"
-        );
+        return format!("two nodes have the same server id, {one} and {other}: give each its own --server-id");
     }
     match present.iter().find(|presence| presence.expect != *expect) {
         Some(other) => format!(
             "this node ({member}) expects {expect} nodes, node {} expects {}: if this persists, start both with the \
-             same --peers and --bootstrap-expect (embedded: `RaftConfig::peers` and `bootstrap_expect`)",
+             same --peers and --bootstrap-expect",
             other.member, other.expect
         ),
         None => format!("{there} of {expect} fresh nodes were found"),
@@ -181,16 +177,12 @@ pub(in crate::raft) fn answer_pledge(
     let refused = |why: String| (None, PledgeAnswer::Refused(why));
     if *expect != own.expect {
         return refused(format!(
-            "node {} expects {} nodes, node {member} expects {expect}: start both with the same --bootstrap-expect \
-             (embedded: `RaftConfig::bootstrap_expect`)",
+            "node {} expects {} nodes, node {member} expects {expect}: start both with the same --bootstrap-expect",
             own.member, own.expect
         ));
     }
     if member.server_id == own.member.server_id {
-        return refused(format!(
-            "both nodes have the server id {}: give each its own --server-id (embedded: `RaftConfig::server_id`)",
-            member.server_id
-        ));
+        return refused(format!("both nodes have the server id {}: give each its own --server-id", member.server_id));
     }
     let pledged = Binding::Pledged { cluster_id: *cluster_id, founder: *founder, founder_address: member.addr.clone() };
     match binding {

@@ -109,7 +109,7 @@ impl Discovery {
         let name = &shared.filter(|_| self.bootstrap_expect.is_none())?.name;
         Some(format!(
             "{name} in --peers leads to several nodes: to form a new cluster, set --bootstrap-expect to more than half of \
-             all that you start (embedded: `RaftConfig::bootstrap_expect`)"
+             all that you start"
         ))
     }
 

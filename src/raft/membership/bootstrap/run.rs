@@ -164,9 +164,7 @@ impl Bootstrapper {
         found.doubt = self.discovery.doubt(&entries, &answers);
         // Read them again: one may have connected meanwhile.
         if let Some(caller) = self.callers().first() {
-            found.doubt = Some(format!(
-                "a cluster has dialled this node from {caller}: give --peers its members (embedded: `RaftConfig::peers`)"
-            ));
+            found.doubt = Some(format!("a cluster has dialled this node from {caller}: give --peers its members"));
         }
         found
     }
