@@ -69,7 +69,6 @@ fn tls(given: &NodeArguments, findings: &mut Findings) -> Result<RedisTls, Confi
         findings.warnings.extend(chain.missing_usage(Usage::Client));
         findings.redis_certificates.push(chain);
     }
-    findings.warnings.extend(findings.redis_certificates.iter().filter_map(CertificateFile::skipped));
     Ok(tls)
 }
 

@@ -61,7 +61,10 @@ fn public_key(der: &[u8]) -> Option<Key> {
 
 /// Reads an `RSAPublicKey` (RFC 8017).
 fn rsa_key(der: &[u8]) -> Option<Key> {
-    let numbers = yasna::parse_der(der, |reader| reader.collect_sequence_of(yasna::BERReader::read_tagged_der)).ok()?;
-    let modulus = numbers.first()?.value().iter().skip_while(|byte| **byte == 0);
-    MODULUS_BYTES.contains(&modulus.count()).then(|| Key::new(DecodingKey::from_rsa_der(der), RSA))
+    let (modulus, _exponent) = yasna::parse_der(der, |reader| {
+        reader.read_sequence(|fields| Ok((fields.next().read_tagged_der()?, fields.next().read_tagged_der()?)))
+    })
+    .ok()?;
+    let bytes = modulus.value().iter().skip_while(|byte| **byte == 0).count();
+    MODULUS_BYTES.contains(&bytes).then(|| Key::new(DecodingKey::from_rsa_der(der), RSA))
 }
