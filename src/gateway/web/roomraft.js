@@ -40,40 +40,38 @@ e,t);if(e===OWN&&(this.#early=this.#early.filter(isMessage)),this.#early.push([e
 #early.splice(this.#early.findIndex(isMessage),1);a&&(this.#hasMissed=!0),this.#droppedCount++}#notify(e,t){e!==ANY_TYPE&&notify(this.#handlers.get(e),t),
 typeof e=="string"&&notify(this.#handlers.get(ANY_TYPE),t,e)}#flush(){let e=this.#early;if(!e)return;let t=this.#awaitsHandler;this.#early=t?[]:void 0,this.#hasMissed&&
 !t&&(this.#hasMissed=!1,e.unshift([MISSED,{},!0]));for(let i of e)this.#pass(...i);this.#early||!this.#droppedCount||(this.reportLimit(`dropped the oldest ${this.#droppedCount}\
- messages: only ${EARLY_MAX} are kept until a handler is added`),this.#droppedCount=0)}};function isMessage([e]){return e!==OWN}var Heartbeat=class{tolerance=1;ping;clockPing;age=0;#pending=[];#unanswered=[];#lastNumber=0;#secondsSinceSent=0;#checkedCount=0;#echoesNumbers=!1;#hasReceived=!0;#downloadSeconds=0;get isTransferring(){
+ messages: only ${EARLY_MAX} are kept until a handler is added`),this.#droppedCount=0)}};function isMessage([e]){return e!==OWN}var Heartbeat=class{tolerance=1;ping;clockPing;age=0;#pending=[];#unanswered=[];#lastNumber=0;#secondsSinceSent=0;#checkedCount=0;#hasReceived=!0;#downloadSeconds=0;get isTransferring(){
 return this.#downloadSeconds>0||this.#pending[0]?.uploadSeconds>this.age}tick(e,t){if(this.#downloadSeconds>0)return this.#downloadSeconds-=t,"check";this.age+=t,this.#secondsSinceSent+=
-t;let i=this.#echoesNumbers&&this.#secondsSinceSent>=4?"periodic":void 0;if(this.#pending.length){if(this.age<3*this.tolerance+this.#pending[0].uploadSeconds)return i;if(!this.
-#hasReceived)return"silent";this.#pending=[]}return!this.#hasReceived||e>this.#checkedCount||this.ping===void 0?"check":(this.#hasReceived=!1,i)}onSent(e,t,i,r){
-let a=Math.floor(i/32768),s={number:++this.#lastNumber,at:e,sentCount:t,uploadSeconds:a,isCheck:r};return this.#unanswered.push(s),this.#secondsSinceSent=0,r&&(this.#pending.
-push(s),this.#restart()),s.number}onPacket(){this.#hasReceived=!0,this.#downloadSeconds=0}onBusy({bytes:e=0,receiving:t}){this.#downloadSeconds=Math.ceil(e/8192),t&&this.
-#restart()}onReply(e,t){this.#echoesNumbers=typeof t=="number";let i=this.#echoesNumbers?this.#unanswered.find(a=>a.number===t):this.#pending[0];if((!i||i.isCheck||
-this.#pending.length)&&this.onPacket(),!i)return 0;this.#unanswered=this.#unanswered.filter(a=>a.number>i.number),this.ping=e-i.at;let r=i.isCheck&&this.#pending.shift();
-return r&&(this.#checkedCount=r.sentCount),r===i&&(this.clockPing=this.ping),i.sentCount}#restart(){this.age=0,this.#hasReceived=!1}},PACKET={request:0,response:1,error:2,message:3,
-step:8,heartbeat:9},STEP_TYPE="$step",BINARY=Symbol("binary"),HANDSHAKE=0,CLOSE_TOO_LARGE=1009,UNKNOWN_CAPABILITY=/; unknown fields: ((addresses|counts|lastSend|listShifts|playerData|reasons|remembers)(, |$))+$/,
-Link=class{heartbeat=new Heartbeat;hasOpened=!1;messageBytesMax=1/0;isSilent=!1;hasRejectedPacket=!1;hasLeft=!1;onEcho;unconfirmed=[];error;#readsSteps=!1;#addresses;#socket;#label;#timeoutMs;#sentCount=0;#lastId=HANDSHAKE;#requests=new Map;#ticker;#lap=stopwatch();#backlog=[];#onMessage;#onClose;constructor({
+t;let i=this.#secondsSinceSent>=4?"periodic":void 0;if(this.#pending.length){if(this.age<3*this.tolerance+this.#pending[0].uploadSeconds)return i;if(!this.#hasReceived)
+return"silent";this.#pending=[]}return!this.#hasReceived||e>this.#checkedCount||this.ping===void 0?"check":(this.#hasReceived=!1,i)}onSent(e,t,i,r){let a=Math.floor(i/32768),
+s={number:++this.#lastNumber,at:e,sentCount:t,uploadSeconds:a,isCheck:r};return this.#unanswered.push(s),this.#secondsSinceSent=0,r&&(this.#pending.push(s),this.#restart()),
+s.number}onPacket(){this.#hasReceived=!0,this.#downloadSeconds=0}onBusy({bytes:e=0,receiving:t}){this.#downloadSeconds=Math.ceil(e/8192),t&&this.#restart()}onReply(e,t){
+let i=this.#unanswered.find(a=>a.number===t);if((!i||i.isCheck||this.#pending.length)&&this.onPacket(),!i)return 0;this.#unanswered=this.#unanswered.filter(a=>a.number>
+i.number),this.ping=e-i.at;let r=i.isCheck&&this.#pending.shift();return r&&(this.#checkedCount=r.sentCount),r===i&&(this.clockPing=this.ping),i.sentCount}#restart(){this.age=0,
+this.#hasReceived=!1}},PACKET={request:0,response:1,error:2,message:3,step:8,heartbeat:9},STEP_TYPE="$step",BINARY=Symbol("binary"),HANDSHAKE=0,CLOSE_TOO_LARGE=1009,UNKNOWN_CAPABILITY=/; unknown fields: ((counts|lastSend|playerData|remembers)(, |$))+$/,
+Link=class{heartbeat=new Heartbeat;hasOpened=!1;messageBytesMax=1/0;isSilent=!1;hasRejectedPacket=!1;hasLeft=!1;onEcho;unconfirmed=[];error;#addresses;#socket;#label;#timeoutMs;#sentCount=0;#lastId=HANDSHAKE;#requests=new Map;#ticker;#lap=stopwatch();#backlog=[];#onMessage;#onClose;constructor({
 Socket:e,attemptMs:t,addresses:i},r){this.url=r,this.#addresses=i,this.#label=withoutQuery(r),this.#timeoutMs=t;let a=this.#socket=openSocket(e,r);links.add(this),watchPageCache(),
 a.binaryType="arraybuffer",a.onopen=()=>{if(this.error)return a.close();this.hasOpened=!0,this.#requests.get(HANDSHAKE)?.resolve(this),this.#startTicker()},a.onmessage=({data:s})=>{try{
 this.#read(s)}catch($){this.close(`${this.#label} sent an unreadable packet: ${$.message}`)}},a.onerror=s=>{this.close(`the connection to ${this.#label} failed${s?.message?`: ${s.
 message}`:""}`)},a.onclose=s=>this.#closedByServer(s),this.opened=this.#expect(HANDSHAKE,t,"accept the connection")}request(e,t,i=this.#timeoutMs){let r=++this.#lastId,
 a=JSON.stringify([PACKET.request,r,e,t]),s=this.#expect(r,i,`answer ${e}`,e);return this.error||this.#socket.send(a),s}send(e){this.#sentCount++,this.unconfirmed.push(e),this.error||
-this.#socket.send(e)}sendStep(e){let t=this.#readsSteps?[PACKET.step].concat(e):[PACKET.message,"RoomMessage",{type:STEP_TYPE,data:e}];return this.error||this.#socket.send(toJson(
-t)),!0}listen(e,t){this.#onMessage=e,this.#onClose=t;for(let[i,r]of this.#backlog.splice(0))e(i,r);this.error&&t(this.error)}check(){this.error||(this.#startTicker(),this.
-#sendHeartbeat(!0))}close(e="the client closed the connection"){if(!this.error){this.error=new RoomraftError("CONNECTION_CLOSED",e),links.delete(this),clearInterval(this.#ticker);for(let{
-reject:t}of this.#requests.values())t(this.error);this.#socket.close(),this.#onClose?.(this.error)}}#closedByServer({code:e,reason:t}){let i=`${this.#label} clo\
-sed the connection (${[e,t].join(" ").trim()})`;if(this.hasRejectedPacket=e===CLOSE_TOO_LARGE||t==="malformed",e===CLOSE_TOO_LARGE){i+=": a packet exceeds its message size limit";for(let{reject:r}of this.
-#requests.values())r(new RoomraftError("INVALID_REQUEST",i))}this.close(i)}#expect(e,t,i,r){if(this.error)return Promise.reject(this.error);let a=countdown(t,()=>{let s=`${this.#label}\
- did not ${i} within ${t/1e3} s`;this.#requests.get(e)?.reject(new RoomraftError("TIMEOUT",s))},()=>this.heartbeat.isTransferring);return new Promise((s,$)=>{this.#requests.set(e,{resolve:s,
-reject:$,sentCount:this.#sentCount,name:r})}).finally(()=>{a(),this.#requests.delete(e)})}#read(e){if(this.error)return;let[t,i,r,a,s]=typeof e=="string"?JSON.parse(e):[PACKET.
-message,BINARY,e];if(t===PACKET.heartbeat)return this.#confirm(this.heartbeat.onReply(preciseNow(),i)),this.onEcho?.(r);if(this.heartbeat.onPacket(),t===PACKET.message)return this.#pass(
-i,r);let $=(t===PACKET.response||t===PACKET.error)&&this.#requests.get(i);$&&(this.#backlog=[],this.#confirm($.sentCount),this.hasLeft||=t===PACKET.response&&$.name==="LeaveRoo\
-m",t===PACKET.response?$.resolve(r):$.reject(new RoomraftError(r,a?.replace(UNKNOWN_CAPABILITY,""),s?.reason)))}#pass(e,t){e==="$busy"?this.#onBusy(t):e==="$limits"?[this.messageBytesMax,
-this.#readsSteps]=[t.messageBytes,t.steps]:e==="$addresses"?this.#addresses.learn(t.addresses,this.url):this.#onMessage?this.#onMessage(e,t):this.#backlog.push(
-[e,t])}#onBusy(e){this.#lap=stopwatch(),this.heartbeat.onBusy(e)}#confirm(e){this.unconfirmed.splice(0,this.unconfirmed.length-(this.#sentCount-e))}#startTicker(){
-clearInterval(this.#ticker),this.#lap=stopwatch(),this.#ticker=setInterval(()=>this.#tick(),1e3)}#tick(){let e=this.heartbeat.tick(this.unconfirmed.length?this.
-#sentCount:0,Math.floor(this.#lap()/1e3));(e==="check"||e==="periodic")&&this.#sendHeartbeat(e==="check"),e==="silent"&&(this.isSilent=!0,this.close(`${this.#label} has\
- been silent for ${this.heartbeat.age} s`))}#sendHeartbeat(e){let t=this.heartbeat.onSent(preciseNow(),this.#sentCount,totalLength(this.unconfirmed),e);this.#socket.send(`[${PACKET.
-heartbeat},${t}]`)}};function totalLength(e){return e.reduce((t,{length:i})=>t+i,0)}function openSocket(e,t){try{return new e(t)}catch(i){let{name:r,message:a}=i,s=r==="SecurityError"&&t.startsWith("w\
-s:")?" (an https: page needs wss:)":"",$=`cannot connect to ${t}${s}: ${a}`;throw new BlockedAddressError("INVALID_REQUEST",$.split(t).join(withoutQuery(t)))}}var Moments=class{#isPairAnnounced=!1;#held;observe(e){
+this.#socket.send(e)}sendStep(e){return this.error||this.#socket.send(toJson([PACKET.step].concat(e))),!0}listen(e,t){this.#onMessage=e,this.#onClose=t;for(let[i,r]of this.
+#backlog.splice(0))e(i,r);this.error&&t(this.error)}check(){this.error||(this.#startTicker(),this.#sendHeartbeat(!0))}close(e="the client closed the connection"){if(!this.error){
+this.error=new RoomraftError("CONNECTION_CLOSED",e),links.delete(this),clearInterval(this.#ticker);for(let{reject:t}of this.#requests.values())t(this.error);this.#socket.close(),
+this.#onClose?.(this.error)}}#closedByServer({code:e,reason:t}){let i=`${this.#label} closed the connection (${[e,t].join(" ").trim()})`;if(this.hasRejectedPacket=e===CLOSE_TOO_LARGE||
+t==="malformed",e===CLOSE_TOO_LARGE){i+=": a packet exceeds its message size limit";for(let{reject:r}of this.#requests.values())r(new RoomraftError("INVALID_REQUEST",i))}this.close(i)}#expect(e,t,i,r){
+if(this.error)return Promise.reject(this.error);let a=countdown(t,()=>{let s=`${this.#label} did not ${i} within ${t/1e3} s`;this.#requests.get(e)?.reject(new RoomraftError("TIMEOUT",s))},
+()=>this.heartbeat.isTransferring);return new Promise((s,$)=>{this.#requests.set(e,{resolve:s,reject:$,sentCount:this.#sentCount,name:r})}).finally(()=>{a(),this.#requests.delete(
+e)})}#read(e){if(this.error)return;let[t,i,r,a,s]=typeof e=="string"?JSON.parse(e):[PACKET.message,BINARY,e];if(t===PACKET.heartbeat)return this.#confirm(this.heartbeat.onReply(preciseNow(),
+i)),this.onEcho?.(r);if(this.heartbeat.onPacket(),t===PACKET.message)return this.#pass(i,r);let $=(t===PACKET.response||t===PACKET.error)&&this.#requests.get(i);$&&(this.#backlog=
+[],this.#confirm($.sentCount),this.hasLeft||=t===PACKET.response&&$.name==="LeaveRoom",t===PACKET.response?$.resolve(r):$.reject(new RoomraftError(r,a?.replace(UNKNOWN_CAPABILITY,""),s?.reason)))}#pass(e,t){
+e==="$busy"?this.#onBusy(t):e==="$limits"?this.messageBytesMax=t.messageBytes:e==="$addresses"?this.#addresses.learn(t.addresses,this.url):this.#onMessage?this.#onMessage(
+e,t):this.#backlog.push([e,t])}#onBusy(e){this.#lap=stopwatch(),this.heartbeat.onBusy(e)}#confirm(e){this.unconfirmed.splice(0,this.unconfirmed.length-(this.#sentCount-
+e))}#startTicker(){clearInterval(this.#ticker),this.#lap=stopwatch(),this.#ticker=setInterval(()=>this.#tick(),1e3)}#tick(){let e=this.heartbeat.tick(this.
+unconfirmed.length?this.#sentCount:0,Math.floor(this.#lap()/1e3));(e==="check"||e==="periodic")&&this.#sendHeartbeat(e==="check"),e==="silent"&&(this.isSilent=!0,this.close(`${this.
+#label} has been silent for ${this.heartbeat.age} s`))}#sendHeartbeat(e){let t=this.heartbeat.onSent(preciseNow(),this.#sentCount,totalLength(this.unconfirmed),e);this.#socket.
+send(`[${PACKET.heartbeat},${t}]`)}};function totalLength(e){return e.reduce((t,{length:i})=>t+i,0)}function openSocket(e,t){try{return new e(t)}catch(i){let{name:r,message:a}=i,s=r==="SecurityError"&&
+t.startsWith("ws:")?" (an https: page needs wss:)":"",$=`cannot connect to ${t}${s}: ${a}`;throw new BlockedAddressError("INVALID_REQUEST",$.split(t).join(withoutQuery(t)))}}var Moments=class{#isPairAnnounced=!1;#held;observe(e){
 e==="$both"&&(this.#isPairAnnounced=!0),e==="$restored"&&this.reset()}reset(){this.#isPairAnnounced=!1,this.#held=void 0}receive(e,t){let i=this.#held?[this.#held]:
 [],r=this.#isPairAnnounced&&!e;this.reset(),r?this.#held=t:i.push(t);for(let a of i.map(s=>s()))a()}},NumberedSends=class{#lastNumber=0;#kept=[];get lastNumber(){return this.
 #lastNumber}withNumber(e){return`${e.slice(0,-1)},${this.#lastNumber+1}]`}keep(e){this.#kept.push({number:++this.#lastNumber,packet:e})}onEcho(e,t){this.#acknowledge(
