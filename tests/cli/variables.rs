@@ -25,6 +25,8 @@ async fn malformed_variables_are_refused() {
         ("ROOMRAFT_REGION", "\"eu\"", "quotes"),
         ("ROOMRAFT_REDIS_USER", "${sesame}", "not expanded"),
         ("ROOMRAFT_PEER", "sesame", "correct it to ROOMRAFT_PEERS"),
+        ("ROOMRAFT_REPO", "sesame", "If it is your own"),
+        ("ROOMRAFT_NAME", "sesame", "is unknown"),
         ("TOKIO_WORKER_THREADS", "\"2\"", "whole number"),
     ] {
         let mut node = node(folder.path()).with_variable(name, value);
@@ -60,6 +62,9 @@ async fn node_accepts_service_links_and_values_that_may_be_meant() {
         ("ROOMRAFT_PORT", "tcp://127.0.0.1:3000"),
         ("ROOMRAFT_PORT_3000_TCP_PROTO", "tcp"),
         ("ROOMRAFT_SERVICE_HOST", "127.0.0.1"),
+        ("ROOMRAFT_VERSION", "1"),
+        ("ROOMRAFT_NAME", "/web/roomraft"),
+        ("ROOMRAFT_ENV_ROOMRAFT_REGION", "eu"),
         ("ROOMRAFT_SERVICE_PORT_PLAYERS", "3000"),
         ("ROOMRAFT_PUBLIC_SERVICE_HOST", "127.0.0.1"),
         ("ROOMRAFT_PUBLIC_PORT", "tcp://127.0.0.1:3000"),

@@ -5,7 +5,7 @@ use std::{env, num::NonZeroUsize};
 use super::{
     ConfigError,
     arguments::flag_names,
-    names::{PREFIX, is_service_link, leading_name, variable_of},
+    names::{PREFIX, is_of_platform, leading_name, variable_of},
     secret,
     stray_text::stray_text,
 };
@@ -69,14 +69,17 @@ fn unknown(name: &str, value: &str, known: &[String]) -> Option<String> {
     let visible = name.replace(is_invisible, "");
     let shown = leading_name(visible.trim_start_matches([' ', '"', '\'']).trim_start_matches("export "));
     let canonical = shown.to_uppercase().replace('-', "_");
-    if !canonical.starts_with(PREFIX) || known.iter().any(|known| known == name) || is_service_link(name, value) {
+    if !canonical.starts_with(PREFIX) || known.iter().any(|known| known == name) || is_of_platform(name, value) {
         return None;
     }
     let nearest = known.iter().map(|known| (strsim::damerau_levenshtein(known, &canonical), known)).min();
     let hint = match nearest {
         _ if shown != name => "remove the byte order mark, space or other extra characters from its name".to_owned(),
-        Some((..=3, meant)) => format!("remove it, or correct it to {meant}"),
-        _ => "remove it, or see `roomraft node --help`".to_owned(),
+        // Any two short names are only a few letters apart.
+        Some((typos @ ..=3, meant)) if 3 * typos <= meant.len() - PREFIX.len() => {
+            format!("remove it, or correct it to {meant}")
+        }
+        _ => format!("remove it, or see `roomraft node --help`. If it is your own, give it a name without {PREFIX}"),
     };
     Some(format!("the variable {shown} is unknown: {hint}"))
 }

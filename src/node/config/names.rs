@@ -20,8 +20,15 @@ pub(super) fn leading_name(text: &str) -> &str {
     text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '-').next().unwrap_or_default()
 }
 
+/// Whether `name` describes the deployment, and is meant as no setting: an image's version, or a link to a service.
+pub(super) fn is_of_platform(name: &str, value: &str) -> bool {
+    // `docker run --link` also passes the other container's name and variables.
+    let is_docker_link = name.contains("_ENV_") || (name.ends_with("_NAME") && value.starts_with('/'));
+    name == "ROOMRAFT_VERSION" || is_docker_link || is_service_link(name, value)
+}
+
 /// Whether `name` is a variable that Kubernetes sets for each service in a pod's namespace.
-pub(super) fn is_service_link(name: &str, value: &str) -> bool {
+fn is_service_link(name: &str, value: &str) -> bool {
     let is_address = ["tcp://", "udp://", "sctp://"].iter().any(|scheme| value.starts_with(scheme));
     let names_port = name.split("_PORT_").skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
     name.ends_with("_SERVICE_HOST")
