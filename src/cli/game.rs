@@ -42,16 +42,12 @@ impl Game {
     /// `status`, `rooms` and `backup`. This function exits the process after such a command, after `--help`, or on an
     /// invalid flag.
     pub fn from_args() -> Self {
-        Self::from_words(&std::env::args_os().collect::<Vec<_>>())
+        Self::from_command_line(&std::env::args_os().collect::<Vec<_>>())
     }
 
     /// Like `from_args`, with an explicit command line. For tests only; may change in any release.
     #[doc(hidden)]
     pub fn from_command_line(words: &[OsString]) -> Self {
-        Self::from_words(words)
-    }
-
-    fn from_words(words: &[OsString]) -> Self {
         match CommandLine::try_parse_from(words) {
             Ok(CommandLine { command: None, node }) => Self::new(node),
             Ok(CommandLine { command: Some(Command::Node(arguments)), .. }) => Self::new(*arguments),
