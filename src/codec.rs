@@ -27,6 +27,7 @@ const EXPANSION_MAX: usize = 16;
 
 /// Why bytes cannot be decoded, or a value cannot be encoded.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum CodecError {
     /// The input is empty and lacks even the version byte.
     #[error("the encoding is empty")]
@@ -50,8 +51,7 @@ pub enum CodecError {
 
 /// A function for tests that decodes untrusted bytes and re-encodes the result. Returns `None` if decoding fails.
 #[cfg(feature = "internals")]
-#[doc(hidden)]
-pub type Decoder = fn(&[u8]) -> Option<Vec<u8>>;
+pub(crate) type Decoder = fn(&[u8]) -> Option<Vec<u8>>;
 
 /// The [`Decoder`] for JSON messages between servers.
 #[cfg(all(feature = "internals", feature = "cli"))]
@@ -76,7 +76,7 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
 ///
 /// # Errors
 /// [`CodecError::Unencodable`] if serializing `value` fails.
-pub fn encode_version<T: Serialize>(version: u8, value: &T) -> Result<Vec<u8>, CodecError> {
+pub(crate) fn encode_version<T: Serialize>(version: u8, value: &T) -> Result<Vec<u8>, CodecError> {
     // Counting the size first is cheaper than growing the vector, and leaves no unused capacity in it.
     let mut bytes = Vec::with_capacity(encoded_size(value)?);
     write(version, value, &mut bytes)?;
@@ -87,7 +87,7 @@ pub fn encode_version<T: Serialize>(version: u8, value: &T) -> Result<Vec<u8>, C
 ///
 /// # Errors
 /// The writer's error, or `InvalidData` if serializing `value` fails. Part of the value may have been written.
-pub fn encode_into<T: Serialize, W: Write>(value: &T, writer: &mut W) -> io::Result<()> {
+pub(crate) fn encode_into<T: Serialize, W: Write>(value: &T, writer: &mut W) -> io::Result<()> {
     write(VERSION, value, writer).map_err(|error| match error {
         EncodeError::Io { inner, .. } => inner,
         other => io::Error::new(io::ErrorKind::InvalidData, other),
@@ -110,7 +110,7 @@ fn write<T: Serialize, W: Write>(version: u8, value: &T, writer: &mut W) -> Resu
 ///
 /// # Errors
 /// [`CodecError::Unencodable`] if serializing `value` fails.
-pub fn encoded_size<T: Serialize>(value: &T) -> Result<usize, CodecError> {
+pub(crate) fn encoded_size<T: Serialize>(value: &T) -> Result<usize, CodecError> {
     let mut counter = bincode::enc::write::SizeWriter::default();
     bincode::serde::encode_into_writer(value, &mut counter, config())?;
     Ok(counter.bytes_written + 1)
@@ -125,7 +125,7 @@ pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, CodecError> 
 }
 
 /// The version byte of an encoded value, if there is one.
-pub fn version_of(bytes: &[u8]) -> Option<u8> {
+pub(crate) fn version_of(bytes: &[u8]) -> Option<u8> {
     bytes.first().copied()
 }
 
@@ -133,7 +133,7 @@ pub fn version_of(bytes: &[u8]) -> Option<u8> {
 ///
 /// # Errors
 /// As [`decode`].
-pub fn decode_version<'a, T: Deserialize<'a>>(version: u8, bytes: &'a [u8]) -> Result<T, CodecError> {
+pub(crate) fn decode_version<'a, T: Deserialize<'a>>(version: u8, bytes: &'a [u8]) -> Result<T, CodecError> {
     match bytes {
         [] => Err(CodecError::Empty),
         [found, rest @ ..] if *found == version => decode_value(rest),

@@ -5,6 +5,13 @@ pub use crate::client::{
     frames::lobby::lobby_on,
     net::{Network, Task, Wire, WireEvent, WireOptions},
 };
+#[cfg(feature = "quic")]
+pub use crate::quic::{
+    accept::StreamHandler,
+    endpoint::{Endpoint, LinkLimits},
+    hello::{Hello, Identity},
+    peer::Peer,
+};
 #[cfg(feature = "raft")]
 pub use crate::raft::internals::*;
 #[cfg(feature = "cli")]
@@ -19,6 +26,7 @@ pub use crate::{
     },
     health::ProblemKind,
     model::encoding::sleep::Sleep,
+    protocol::packet::Packet,
     registry::{
         details::{CarriedDetails, Evidence, Probation, RetryBackoff, RoomDetails},
         endings::NewEndings,
@@ -30,12 +38,18 @@ pub use crate::{
         sleep_rules::SleepRule,
     },
     room::shared::health_finding::HealthFinding,
+    state::Tape,
     util::key_order::KeyOrder,
     util::threads::do_everything_here,
 };
 #[cfg(feature = "gateway")]
 pub use crate::{
     matchmaking::entrance::{QueueEntrance, Search},
+    ops::{
+        listener::OpsListener,
+        state::{NodeControl, NodeView, OpsState},
+        status::ClusterStatus,
+    },
     partners::{Attribute, Kind, Listener, Partner, Partners, Socket, Tcp},
 };
 
@@ -58,9 +72,12 @@ pub async fn exported_state(
     Ok(manager.export_room(room_id, false).await?.saved.value)
 }
 
-/// Returns every decoder of untrusted input, for fuzz tests: a name, and a function that decodes and re-encodes.
+/// Decodes untrusted bytes and encodes the result again. Returns `None` if decoding fails.
+pub type Decoder = fn(&[u8]) -> Option<Vec<u8>>;
+
+/// Returns every decoder of untrusted input with its name, for fuzz tests.
 #[cfg(all(feature = "internals", feature = "cli"))]
-pub fn decoders() -> impl Iterator<Item = (&'static str, crate::codec::Decoder)> {
+pub fn decoders() -> impl Iterator<Item = (&'static str, Decoder)> {
     use crate::{gateway, matchmaking, node, partners, raft, relay, room};
 
     let config: (_, fn(&[u8]) -> _) = ("configuration", node::config::decode);

@@ -24,7 +24,7 @@ use std::{
 use bench_support::figures::{Figure, median};
 use roomraft::{
     game::{hundredths, tenths},
-    state::Tape,
+    internals::Tape,
 };
 use serde::Serialize;
 

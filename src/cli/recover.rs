@@ -51,10 +51,9 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     Err(Failure::Configuration("nothing was changed: give --yes to do it, or --check to only look".to_owned()))
 }
 
-fn explain(RecoveryReport { plan, last_leader, damaged_rooms }: &RecoveryReport) {
-    let kept = described(&plan.contents);
-    let term = plan.last_term;
-    let index = plan.last_index;
+fn explain(report: &RecoveryReport) {
+    let RecoveryReport { contents, last_term: term, last_index: index, given_up, last_leader, damaged_rooms } = report;
+    let kept = described(contents);
     output::line(&format!(
         "kept: {kept}; the log ends in term {term}, at entry {index}, written by leader {last_leader}"
     ));
@@ -64,7 +63,7 @@ fn explain(RecoveryReport { plan, last_leader, damaged_rooms }: &RecoveryReport)
     if !damaged_rooms.is_empty() {
         output::line("this node has lost the damaged rooms: prefer another node, and keep the others' folders");
     }
-    output::line(&format!("given up: {}", plan.given_up.join(", ")));
+    output::line(&format!("given up: {}", given_up.join(", ")));
     output::line(
         "lost: what the others had beyond that entry. Look at the folder of each node that is left, and take the one with the \
          highest term; if several have it, the highest leader number; if that is equal too, the highest entry",

@@ -6,6 +6,7 @@ use crate::model::{PlayerId, RoomId};
 
 /// A seat that the client has taken.
 #[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Joined {
     /// The id of the joined room.
     pub room_id: RoomId,

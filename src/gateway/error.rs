@@ -4,6 +4,7 @@ use std::{io, net::SocketAddr};
 
 /// Why a gateway could not be started. No socket stays open.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum GatewayError {
     /// The gateway cannot listen on the address, or with these options.
     #[error("cannot listen on {address} for players: {source}{}", advice(source))]

@@ -38,6 +38,7 @@ pub(super) const ENDINGS_MAX: usize = 16;
 
 /// The connection details passed to the hooks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ConnectionInfo {
     /// The connection's id, unique in this process.
     pub id: ConnectionId,
@@ -72,7 +73,7 @@ impl Visitor {
 
 /// The game's callbacks for connections.
 #[derive(Clone, Default)]
-pub struct Hooks {
+pub(crate) struct Hooks {
     /// Called when a WebSocket is open.
     pub on_connect: Option<Arc<dyn Fn(ConnectionInfo) + Send + Sync>>,
     /// Called when a WebSocket has ended.

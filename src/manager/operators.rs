@@ -39,6 +39,7 @@ const ORDER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// An operator's command to a room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[non_exhaustive]
 pub enum RoomOrder {
     /// Close the room to new players.
     Lock,

@@ -107,6 +107,7 @@ impl<'de> Deserialize<'de> for EventKind {
 /// The payload of an event. Most payloads of the registry are typed, so that no JSON is built unless a
 /// subscriber needs it; [`DistributedEvent::to_json`] returns the JSON form.
 #[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
 pub enum EventPayload {
     /// No payload.
     None,

@@ -38,13 +38,13 @@ pub(crate) use login::{KeptLogin, SavedLogins};
 pub use metadata::Metadata;
 pub use migration::{MigrationStage, RoomMigration, RoomOffer};
 pub(crate) use numbers::{SAFE_INTEGER_MAX, safe_integer};
-pub use place::{Coordinates, InvalidPlace, Place, REGION_BYTES_MAX};
+pub use place::{Coordinates, InvalidPlace, Place};
 pub(crate) use public::{InternalName, Names, Public};
 pub use query::RoomQuery;
 pub use room::{NewRoom, RoomFailure, RoomRegistration, RoomState, RoomUpdate};
 pub(crate) use room_file::RoomFile;
 pub(crate) use round_trips::bare as bare_address;
-pub use round_trips::{InvalidRoundTrips, ROUND_TRIP_MS_MAX, ROUND_TRIPS_MAX, RoundTrips};
+pub use round_trips::{InvalidRoundTrips, RoundTrips};
 pub use route::{Preferences, RoutingRequest, RoutingResult};
 pub use seat::{
     OrphanClaim, RoomClaim, Seat, SeatConfirmation, SeatGrant, SeatRelease, SeatRequest, SeatState, SeatTarget,

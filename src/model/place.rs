@@ -8,7 +8,7 @@ use super::Metadata;
 /// The mean radius of the Earth in kilometres (IUGG).
 const EARTH_RADIUS_KM: f64 = 6371.009;
 /// Maximum length of a region name, in bytes.
-pub const REGION_BYTES_MAX: usize = 64;
+pub(crate) const REGION_BYTES_MAX: usize = 64;
 
 /// A point on the Earth, in degrees.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -19,6 +19,7 @@ pub struct Coordinates {
 
 /// Why a place is invalid.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
+#[non_exhaustive]
 pub enum InvalidPlace {
     /// Coordinates out of range.
     #[error(
@@ -75,7 +76,7 @@ impl Place {
     /// Creates a place from an optional region and optional coordinates.
     ///
     /// # Errors
-    /// [`InvalidPlace`] if the region's name is empty or longer than [`REGION_BYTES_MAX`].
+    /// [`InvalidPlace`] if the region's name is empty or longer than 64 bytes.
     pub fn new(region: Option<String>, coordinates: Option<Coordinates>) -> Result<Self, InvalidPlace> {
         if region.as_ref().is_some_and(|region| region.is_empty() || region.len() > REGION_BYTES_MAX) {
             return Err(InvalidPlace::Region);

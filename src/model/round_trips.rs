@@ -9,16 +9,16 @@ use super::ServerRegistration;
 use crate::util::gather::Gather;
 
 /// Maximum number of round-trip times that one player may send.
-pub const ROUND_TRIPS_MAX: usize = 64;
+pub(crate) const ROUND_TRIPS_MAX: usize = 64;
 /// The longest round trip that is accepted, in milliseconds.
-pub const ROUND_TRIP_MS_MAX: f64 = 60_000.0;
+pub(crate) const ROUND_TRIP_MS_MAX: f64 = 60_000.0;
 
 /// Maximum length of a server id or address, in bytes.
 const NAME_BYTES_MAX: usize = 300;
 
 /// Measured round trips by server id or address, in milliseconds.
 ///
-/// Holds at most [`ROUND_TRIPS_MAX`] entries, each from 0 to [`ROUND_TRIP_MS_MAX`]. False values from a player are
+/// Holds at most 64 entries, each from 0 to 60 s. False values from a player are
 /// harmless: they only reorder the servers that the player could be sent to anyway.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "BTreeMap<String, f64>", into = "BTreeMap<String, f64>")]
@@ -27,7 +27,7 @@ pub struct RoundTrips(BTreeMap<String, f64>);
 /// Why round trips are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidRoundTrips {
-    /// There are more than [`ROUND_TRIPS_MAX`] entries.
+    /// There are more than 64 entries.
     #[error("{0} round trips are too many: give those of the {ROUND_TRIPS_MAX} nearest servers at most")]
     TooMany(usize),
     /// A server name is empty or too long.
@@ -71,7 +71,7 @@ impl RoundTrips {
 }
 
 impl FromIterator<(String, Duration)> for RoundTrips {
-    /// Collects the [`ROUND_TRIPS_MAX`] shortest times. Skips server names that are empty or too long.
+    /// Collects the 64 shortest times. Skips server names that are empty or too long.
     fn from_iter<I: IntoIterator<Item = (String, Duration)>>(measured: I) -> Self {
         Self::shortest(measured.into_iter().collect())
     }

@@ -54,6 +54,7 @@ pub struct Game {
 /// Why a game server failed to start or stopped, as one line that includes the fix. `Debug` prints the same line, so
 /// the error reads well when returned from `main`.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum GameError {
     /// A setting cannot be used.
     #[error("{0}")]

@@ -38,7 +38,7 @@ static RECORDER: OnceLock<Option<PrometheusHandle>> = OnceLock::new();
 /// Installs the metrics recorder for `GET /metrics`. A second call does nothing. Returns `false` if the process already
 /// has another recorder. In that case the other recorder receives the metrics, and `/metrics` is empty. The ops
 /// listener then updates the gauges every 5 s.
-pub fn install_metrics() -> bool {
+pub(crate) fn install_metrics() -> bool {
     RECORDER
         .get_or_init(|| {
             let builder = PrometheusBuilder::new().set_buckets(&SECONDS).ok()?;

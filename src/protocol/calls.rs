@@ -6,32 +6,32 @@ use serde_json::Value;
 use crate::model::{Metadata, PlayerId, Preferences, RoomId, RoomQuery, RoomRegistration, RoomType, SeatId};
 
 /// The names of calls.
-pub mod call {
+pub(crate) mod call {
     /// Joins a room.
-    pub const JOIN_ROOM: &str = "JoinRoom";
+    pub(crate) const JOIN_ROOM: &str = "JoinRoom";
     /// Leaves the room and frees the player's seat.
-    pub const LEAVE_ROOM: &str = "LeaveRoom";
+    pub(crate) const LEAVE_ROOM: &str = "LeaveRoom";
     /// Returns the player to its seat after a lost connection.
-    pub const RECONNECT_ROOM: &str = "ReconnectRoom";
+    pub(crate) const RECONNECT_ROOM: &str = "ReconnectRoom";
     /// Lists the rooms.
-    pub const LIST_ROOMS: &str = "ListRooms";
+    pub(crate) const LIST_ROOMS: &str = "ListRooms";
     /// Lists the rooms and subscribes to changes of the list.
-    pub const WATCH_ROOMS: &str = "WatchRooms";
+    pub(crate) const WATCH_ROOMS: &str = "WatchRooms";
     /// Describes one room.
-    pub const GET_ROOM_INFO: &str = "GetRoomInfo";
+    pub(crate) const GET_ROOM_INFO: &str = "GetRoomInfo";
     /// Enters a matchmaking queue.
-    pub const FIND_MATCH: &str = "FindMatch";
+    pub(crate) const FIND_MATCH: &str = "FindMatch";
     /// Leaves the matchmaking queue.
-    pub const LEAVE_QUEUE: &str = "LeaveQueue";
+    pub(crate) const LEAVE_QUEUE: &str = "LeaveQueue";
     /// Logs the player in.
-    pub const AUTHENTICATE: &str = "Authenticate";
+    pub(crate) const AUTHENTICATE: &str = "Authenticate";
 }
 
 /// The input of `JoinRoom`: a room type or a room id.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a field of the protocol")]
-pub struct JoinRoomInput {
+pub(crate) struct JoinRoomInput {
     /// The type of room to join. Any open room of this type may be chosen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub room_type: Option<RoomType>,
@@ -71,7 +71,7 @@ pub struct JoinRoomInput {
 /// Restricts which rooms a `JoinRoom` call may choose.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct JoinQuery {
+pub(crate) struct JoinQuery {
     /// The attributes that the room must have. If the join creates a room, the room gets these attributes.
     pub metadata: Metadata,
 }
@@ -79,7 +79,7 @@ pub struct JoinQuery {
 /// The answer to `JoinRoom` and `ReconnectRoom`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged, rename_all_fields = "camelCase")]
-pub enum JoinRoomOutput {
+pub(crate) enum JoinRoomOutput {
     /// The player's room is on another server.
     Redirect {
         /// The address of the room's server.
@@ -109,7 +109,7 @@ pub enum JoinRoomOutput {
 
 /// The answer to `LeaveRoom`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeaveRoomOutput {
+pub(crate) struct LeaveRoomOutput {
     /// Whether the call has succeeded: always `true`, even if the player was in no room.
     pub success: bool,
 }
@@ -117,7 +117,7 @@ pub struct LeaveRoomOutput {
 /// The input of `ReconnectRoom`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ReconnectRoomInput {
+pub(crate) struct ReconnectRoomInput {
     /// The player's session token.
     pub session_token: String,
     /// A redirect address that the client could not reach. If that server still owns the room, the server handling this
@@ -166,17 +166,10 @@ impl From<ListRoomsInput> for RoomQuery {
     }
 }
 
-/// The answer to `ListRooms`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ListRoomsOutput {
-    /// The rooms, oldest first.
-    pub rooms: Vec<RoomInfo>,
-}
-
 /// The input of `GetRoomInfo`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct GetRoomInfoInput {
+pub(crate) struct GetRoomInfoInput {
     /// The room to describe.
     pub room_id: RoomId,
 }
@@ -184,6 +177,7 @@ pub struct GetRoomInfoInput {
 /// One room as players see it; the answer to `GetRoomInfo`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[non_exhaustive]
 pub struct RoomInfo {
     /// The room.
     pub room_id: RoomId,
@@ -218,6 +212,7 @@ impl From<RoomRegistration> for RoomInfo {
 
 /// The public information about a player.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct PlayerInfo {
     /// The player's id.
     pub id: PlayerId,
@@ -225,7 +220,7 @@ pub struct PlayerInfo {
 
 /// The input of `Authenticate`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AuthenticateInput {
+pub(crate) struct AuthenticateInput {
     /// The token from the game's own login.
     pub token: String,
 }
@@ -238,6 +233,7 @@ impl std::fmt::Debug for AuthenticateInput {
 
 /// The answer to `Authenticate`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct AuthenticateOutput {
     /// Whether the token was accepted.
     pub success: bool,
@@ -251,7 +247,7 @@ pub struct AuthenticateOutput {
 
 /// The content of a `RoomMessage`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct RoomMessage {
+pub(crate) struct RoomMessage {
     /// The message type.
     #[serde(rename = "type")]
     pub message_type: String,
@@ -263,7 +259,7 @@ pub struct RoomMessage {
 /// The content of a `$redirect`: a reservation to join with, or a session token to reconnect with.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct RedirectMessage {
+pub(crate) struct RedirectMessage {
     /// The address of the room's server.
     pub address: String,
     /// The type of the room.

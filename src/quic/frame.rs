@@ -10,7 +10,7 @@ use super::QuicError;
 use crate::codec;
 
 /// Maximum frame size in bytes. Fits any replication request while bounding memory use.
-pub const FRAME_BYTES_MAX: usize = 32 * 1024 * 1024;
+pub(crate) const FRAME_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Maximum allocation for a frame before its payload arrives.
 const UNSEEN_BYTES_MAX: usize = 64 * 1024;
@@ -19,7 +19,7 @@ const UNSEEN_BYTES_MAX: usize = 64 * 1024;
 ///
 /// # Errors
 /// [`QuicError::Malformed`] if the frame is too large or the stream has ended.
-pub async fn write_frame(stream: &mut SendStream, bytes: impl Into<Bytes>) -> Result<(), QuicError> {
+pub(crate) async fn write_frame(stream: &mut SendStream, bytes: impl Into<Bytes>) -> Result<(), QuicError> {
     let bytes = bytes.into();
     let length = u32::try_from(bytes.len()).ok().filter(|_| bytes.len() <= FRAME_BYTES_MAX);
     let Some(length) = length else {
@@ -33,7 +33,7 @@ pub async fn write_frame(stream: &mut SendStream, bytes: impl Into<Bytes>) -> Re
 ///
 /// # Errors
 /// [`QuicError::Malformed`] if the frame is too large or truncated.
-pub async fn read_frame(
+pub(crate) async fn read_frame(
     stream: &mut (impl AsyncRead + Unpin + Send),
     limit: usize,
 ) -> Result<Option<Vec<u8>>, QuicError> {

@@ -22,6 +22,7 @@ const SALT: &[u8] = b"roomraft cluster secret v1";
 
 /// Why there is no usable secret.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum SecretError {
     /// The file cannot be read.
     #[error("cannot read the secret file {path}: {source}: make one with `roomraft cert secret > FILE`")]

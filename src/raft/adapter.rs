@@ -209,9 +209,8 @@ impl RaftAdapter {
 
     /// Streams a consistent backup of the registry and all room snapshots. It includes every write that was
     /// acknowledged before the call. The backup arrives in chunks, and is complete if no chunk is an error.
-    /// [`check_backup`](super::check_backup) verifies it, and [`restore_backup`](super::restore_backup) creates a new
-    /// cluster from it. Replace a stored backup only by one with the same
-    /// [`cluster_id`](super::Contents::cluster_id): nodes that have lost their disks are a new, empty cluster.
+    /// `roomraft restore` creates a new cluster from it. Replace a stored backup only by one of the same
+    /// [`cluster_id`](super::RaftStatus::cluster_id): nodes that have lost their disks are a new, empty cluster.
     ///
     /// # Errors
     /// `Unavailable` without a quorum; `Damaged` if no node has an intact copy of a room.

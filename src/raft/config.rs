@@ -114,6 +114,7 @@ impl Default for SnapshotLimits {
 
 /// Why a setting is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum RaftConfigError {
     /// An address that is not `host:port`.
     #[error("{flag}: {address:?} is not HOST:PORT: give an address such as 10.0.0.1:7400")]

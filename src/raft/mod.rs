@@ -44,9 +44,9 @@ pub use config::{RaftConfig, RaftConfigError, RaftTiming, SnapshotLimits};
 pub use member::status::{MemberStatus, RaftRole, RaftStatus};
 #[cfg(feature = "gateway")]
 pub(crate) use membership::no_quorum_without;
-pub use recovery::{Contents, RecoveryError, RecoveryPlan, check_backup, recover, recovery_plan, restore_backup};
 #[cfg(feature = "cli")]
 pub(crate) use recovery::{
+    Contents, RecoveryError,
     alone::RecoveryReport,
     backup::{VerifiedBackup, verify_backup},
     found::restore,
@@ -62,6 +62,7 @@ pub(crate) mod internals {
         batch::{Batch, Proposal},
         machine::Machine,
         member::{RaftNode, parts::RaftNodeError},
+        recovery::{backup::check_backup, found::restore_backup},
         storage::{
             RaftHandle, Storage,
             error::StorageError,

@@ -77,8 +77,7 @@ impl RelayOptions {
 pub struct RelayError {
     /// The address on which the relay was to listen.
     pub listen: SocketAddr,
-    /// The underlying error.
-    pub source: Box<EndpointError>,
+    source: Box<EndpointError>,
 }
 
 impl fmt::Display for RelayError {
@@ -134,7 +133,7 @@ impl RelayHost {
 
 /// Carries the packets of players between this server and the others. Cheap to clone.
 #[derive(Clone)]
-pub struct Relay {
+pub(crate) struct Relay {
     inner: Arc<Inner>,
 }
 
@@ -273,7 +272,7 @@ impl Relay {
     }
 
     /// Returns how many players of this server's gateway are in rooms of other servers.
-    pub fn players(&self) -> usize {
+    pub(crate) fn players(&self) -> usize {
         self.inner.room_streams.lock().values().map(|stream| stream.players()).sum()
     }
 

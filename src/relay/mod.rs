@@ -32,8 +32,9 @@ mod room_stream;
 mod session;
 mod timing;
 
+pub(crate) use endpoint::Relay;
 pub(crate) use endpoint::RelayHost;
-pub use endpoint::{Relay, RelayError, RelayOptions};
+pub use endpoint::{RelayError, RelayOptions};
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) use frame::DECODERS;
 pub(crate) use frame::Entry;

@@ -9,41 +9,41 @@ use crate::{
 };
 
 /// Maximum number of seats in a room.
-pub const MAX_PLAYERS_LIMIT: u32 = 100_000;
+pub(crate) const MAX_PLAYERS_LIMIT: u32 = 100_000;
 /// Maximum tick rate and patch rate, per second.
-pub const TICK_RATE_LIMIT: u32 = 1_000;
+pub(crate) const TICK_RATE_LIMIT: u32 = 1_000;
 /// Maximum time for which messages to players are buffered.
-pub const FLUSH_INTERVAL_LIMIT: Duration = Duration::from_secs(1);
+pub(crate) const FLUSH_INTERVAL_LIMIT: Duration = Duration::from_secs(1);
 /// The longest time that a seat is kept for a player whose connection ended.
-pub const RECONNECT_GRACE_LIMIT: Duration = Duration::from_hours(24);
+pub(crate) const RECONNECT_GRACE_LIMIT: Duration = Duration::from_hours(24);
 
 /// The options of one type of room.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RoomConfig {
-    /// Number of seats, 1 to [`MAX_PLAYERS_LIMIT`]. Default 16. A change also applies to
+    /// Number of seats, 1 to 100,000. Default 16. A change also applies to
     /// [existing rooms](crate::game#changed-settings).
     pub max_players: u32,
     /// Whether the join that creates a room may choose fewer seats, with the option `maxPlayers`. Default false.
     pub creators_choose_seats: bool,
-    /// Calls of `on_tick` per second, 0 (none) to [`TICK_RATE_LIMIT`]. Default 0.
+    /// Calls of `on_tick` per second, 0 (none) to 1,000. Default 0.
     pub tick_rate: u32,
     /// Whether the room is disposed of once it has no players and no reserved seats. A disconnected player counts until
     /// its grace period ends; spectators do not count. A restored or private room first waits a minute for a player.
     /// A public room that was created without a player waits for its first one indefinitely. Default true.
     pub auto_dispose: bool,
-    /// How long a disconnected player's seat is kept, from zero to [`RECONNECT_GRACE_LIMIT`]. After a failover or
+    /// How long a disconnected player's seat is kept, from zero to a day. After a failover or
     /// migration, a seat is kept for at least 15 s. [`new`](Self::new) sets 60 s, as long as clients try; `default()` sets
     /// zero, as `@esengine/server` does.
     pub reconnect_grace: Duration,
     /// Attributes of each new room. Default none.
     pub metadata: Metadata,
-    /// Maximum number of spectators, up to [`MAX_PLAYERS_LIMIT`]. Spectators take no seats. They receive the public
+    /// Maximum number of spectators, up to 100,000. Spectators take no seats. They receive the public
     /// state and broadcasts, and cannot send messages. Default 0.
     pub spectators: u32,
     /// Maximum number of state patches that a [`game::Room`](crate::game::Room) sends per second, 1 to
-    /// [`TICK_RATE_LIMIT`]. If the tick rate is at least as high, patches are sent right after a tick. Default 20.
+    /// 1,000. If the tick rate is at least as high, patches are sent right after a tick. Default 20.
     pub patch_rate: u32,
-    /// How long messages to players are buffered, up to [`FLUSH_INTERVAL_LIMIT`]. A player's buffered messages are sent
+    /// How long messages to players are buffered, up to 1 s. A player's buffered messages are sent
     /// in one write. Reduces CPU use at high message rates, at the price of this delay. Default zero, which uses
     /// [`ManagerOptions::flush_interval`](super::ManagerOptions::flush_interval).
     pub flush_interval: Duration,
@@ -63,6 +63,7 @@ impl Default for RoomConfig {
 /// Why a room type cannot be defined.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("room type {room_type:?}: {problem}")]
+#[non_exhaustive]
 pub struct InvalidRoomType {
     /// The type's name, as it was given.
     pub room_type: String,

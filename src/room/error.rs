@@ -77,6 +77,7 @@ impl From<serde_json::Error> for RoomError {
 
 /// Why a join failed. Any seat that was taken for the player is freed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
 pub enum JoinError {
     /// No such room, type or session; or the room is full or locked.
     #[error("{0}")]

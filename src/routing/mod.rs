@@ -70,7 +70,7 @@ pub use strategy::{Strategy, UnknownStrategy};
 use crate::model::{RoutingRequest, ServerId, ServerRegistration};
 
 /// The maximum number of candidate servers in one registry command.
-pub const CANDIDATES_MAX: usize = 8;
+pub(crate) const CANDIDATES_MAX: usize = 8;
 
 /// The round-robin counter and the random number for one placement. A router must not generate its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,7 +92,7 @@ pub enum Plan {
 
 /// Ranks the servers that could run a new room. A game may implement its own router.
 pub trait Router: Send + Sync + fmt::Debug + 'static {
-    /// Up to [`CANDIDATES_MAX`] servers that may take the room, best first; empty if none can.
+    /// Up to 8 servers that may take the room, best first; empty if none can.
     ///
     /// `servers` are all known servers, in any status. `local` is the calling server.
     fn candidates(

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 /// How [`LoadBalancedRouter`](super::LoadBalancedRouter) orders servers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
 pub enum Strategy {
     /// Each server in turn.
     RoundRobin,

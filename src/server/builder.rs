@@ -23,10 +23,8 @@ use crate::{
     relay::{Relay, RelayOptions},
 };
 
-/// The default port for players.
-pub const DEFAULT_PORT: u16 = 3000;
 /// The default tick rate of rooms, in ticks per second.
-pub const DEFAULT_TICK_RATE: u32 = 20;
+const DEFAULT_TICK_RATE: u32 = 20;
 
 /// The options of a [`Server`].
 pub struct ServerBuilder {
@@ -68,7 +66,7 @@ impl Default for ServerBuilder {
 }
 
 impl ServerBuilder {
-    /// The port for players; 0 picks a free one. Default [`DEFAULT_PORT`].
+    /// The port for players; 0 picks a free one. Default 3000.
     #[must_use]
     pub fn port(mut self, port: u16) -> Self {
         self.gateway.listen.set_port(port);
@@ -83,7 +81,7 @@ impl ServerBuilder {
     }
 
     /// Sets the ticks per second for rooms whose own `tick_rate` is 0. Pass 0 to disable their ticks. Default
-    /// [`DEFAULT_TICK_RATE`].
+    /// 20.
     #[must_use]
     pub fn tick_rate(mut self, per_second: u32) -> Self {
         self.tick_rate = per_second;

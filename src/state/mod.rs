@@ -31,6 +31,7 @@ mod tree_reader;
 pub(crate) use compact_reader::Compact;
 pub(crate) use json::{NullFields, Patch};
 pub use rounding::{hundredths, rounded, tenths};
-pub use tape::{Tape, Unwritable};
+pub use tape::Tape;
+pub(crate) use tape::Unwritable;
 pub(crate) use tree::Tree;
 pub(crate) use tree_reader::{Inexact, TreeReader};

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use roomraft::{
     async_trait,
     game::hosted,
-    internals::{ProblemKind, internal_registry},
-    ops::{ClusterStatus, NodeControl, NodeView, OpsListener, OpsState, OpsToken},
+    internals::{ClusterStatus, NodeControl, NodeView, OpsListener, OpsState, ProblemKind, internal_registry},
+    ops::OpsToken,
     prelude::*,
     room::DrainReport,
 };

@@ -6,7 +6,7 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 use nix::sys::signal::Signal;
 use roomraft::{
     axum::{Router, routing::get},
-    ops::{OpsListener, OpsState},
+    internals::{OpsListener, OpsState},
     prelude::*,
 };
 use tempfile::TempDir;

@@ -81,7 +81,7 @@ async fn backup_of_another_cluster_is_replaced_only_if_it_is_empty() {
     assert_eq!(fs::read(folder.join("good")).expect("a backup"), good);
     for replaced in ["empty", "text"] {
         expect(&format!("backup --output {replaced}"), 0, "");
-        let contents = roomraft::raft::check_backup(&folder.join(replaced)).expect("a backup");
+        let contents = roomraft::internals::check_backup(&folder.join(replaced)).expect("a backup");
         assert_eq!(
             contents.cluster_id.as_deref(),
             cluster.any().status().await.expect("a status")["cluster_id"].as_str()

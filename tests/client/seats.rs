@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use proptest::prelude::*;
 use roomraft::{
     client::{ClientError, JoinOptions, Lobby, MatchOptions, Seat, SeatEvent, Status},
-    internals::lobby_on,
-    state::{Tape, tenths},
+    game::tenths,
+    internals::{Tape, lobby_on},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

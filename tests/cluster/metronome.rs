@@ -17,8 +17,8 @@ use parking_lot::Mutex;
 use roomraft::{
     adapter::{AdapterError, DistributedAdapter},
     clock::Clock,
+    internals::{ClusterStatus, NodeControl, NodeView, OpsListener, OpsState},
     model::{Metadata, RoomEpoch, RoomUpdate, ServerId},
-    ops::{ClusterStatus, NodeControl, NodeView, OpsListener, OpsState},
     quic::{ClusterSecret, ClusterSecurity},
     raft::{RaftAdapter, RaftConfig, RaftOptions},
     redis::{RedisAdapter, RedisOptions},

@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::FileExt};
 
-use roomraft::raft::check_backup;
+use roomraft::internals::check_backup;
 use serde_json::{Value, json};
 use test_support::{process::Cluster, wait::until};
 

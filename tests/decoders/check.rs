@@ -1,10 +1,9 @@
 //! Invariants that every decoder must satisfy for any input.
 
 use roomraft::{
-    codec::{self, Decoder},
-    internals::Attribute,
+    codec,
+    internals::{Attribute, Decoder, Hello},
     model::{DistributedEvent, PlayerSnapshot},
-    quic::Hello,
     registry::{Command, Record, Registry},
 };
 use serde::{Serialize, de::DeserializeOwned};

@@ -9,7 +9,7 @@ mod corpus;
 use std::{collections::BTreeMap, sync::LazyLock};
 
 use proptest::{collection::vec, prelude::*, sample::Index};
-use roomraft::codec::Decoder;
+use roomraft::internals::Decoder;
 
 use check::{check, decoders};
 

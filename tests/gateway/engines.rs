@@ -7,7 +7,7 @@ use jsonwebtoken::{Algorithm, EncodingKey, crypto::sign};
 use roomraft::{
     game::{Room, Step},
     gateway::{Authenticator, SignedTokens},
-    protocol::Packet,
+    internals::Packet,
     room::{Player, RoomConfig, RoomContext, RoomError},
 };
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! Replays the example exchanges in the protocol guide against real servers.
 
-use roomraft::{game::Step, matchmaking::Queue, prelude::*, state::Tape};
+use roomraft::{game::Step, internals::Tape, matchmaking::Queue, prelude::*};
 
 use super::{
     cluster::{RELAY, address, alone, pair},

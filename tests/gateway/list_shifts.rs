@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use roomraft::{prelude::*, state::Tape};
+use roomraft::{internals::Tape, prelude::*};
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{

@@ -12,10 +12,9 @@ use std::{
 use roomraft::{
     adapter::Consistency,
     game::{define, hosted},
-    internals::{Attribute, KeyOrder, Partners, RoomImport, import_room},
+    internals::{Attribute, Endpoint, Identity, KeyOrder, Partners, RoomImport, import_room},
     model::{NewServer, NodeId, RoomSnapshot, RoomTypeSpec},
     prelude::*,
-    quic::{Endpoint, Identity},
     room::{Connection, JoinRequest, JoinTarget},
 };
 use tokio::{

@@ -4,7 +4,7 @@ use std::{path::Path, process::Command};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use proptest::{prelude::*, strategy::ValueTree, test_runner::TestRunner};
-use roomraft::state::Tape;
+use roomraft::internals::Tape;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;

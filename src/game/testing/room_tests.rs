@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::*;
-use crate::room::{LEFT_MESSAGE, RoomConfig};
+use crate::{protocol::message::LEFT, room::RoomConfig};
 
 #[derive(Deserialize)]
 enum Word {
@@ -43,7 +43,7 @@ impl Room for Club {
 }
 
 fn left(reason: &str) -> (String, Value) {
-    (LEFT_MESSAGE.to_owned(), json!({ "roomId": "test-1", "reason": reason, "canReconnect": false }))
+    (LEFT.to_owned(), json!({ "roomId": "test-1", "reason": reason, "canReconnect": false }))
 }
 
 #[test]

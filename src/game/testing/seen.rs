@@ -4,11 +4,12 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
+    protocol::message::LEFT,
     protocol::{
         MessageId, Packet, SeenMessages, ShownState, StateUpdate, Taken,
         message::{BOTH, MISSED, RECENT, REDIRECT, TICK, TIMERS},
     },
-    room::{LEFT_MESSAGE, Outgoing, SendQueue},
+    room::{Outgoing, SendQueue},
 };
 
 pub(in crate::game) struct Seen {
@@ -80,7 +81,7 @@ impl Seen {
             return;
         }
         let data = packet["data"].take();
-        let is_left = message_type == LEFT_MESSAGE && data["canReconnect"] == true;
+        let is_left = message_type == LEFT && data["canReconnect"] == true;
         if name == REDIRECT || is_left {
             self.has_moved = true;
             return;

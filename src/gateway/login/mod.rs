@@ -24,6 +24,7 @@ pub struct User {
 
 /// The HTTP request of a WebSocket handshake.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct AuthRequest {
     /// The path and query of the request, such as `/play?token=…`.
     pub target: String,
@@ -112,7 +113,7 @@ pub trait Authenticator: Send + Sync + fmt::Debug + 'static {
 
 /// No login: every player may join, under a random id.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct NoLogin;
+pub(crate) struct NoLogin;
 
 #[async_trait]
 impl Authenticator for NoLogin {

@@ -36,6 +36,7 @@ impl RaftRole {
 
 /// One member, as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct MemberStatus {
     /// The node id as 16 hexadecimal digits.
     pub node_id: String,
@@ -53,6 +54,7 @@ pub struct MemberStatus {
 
 /// The cluster as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct RaftStatus {
     /// The cluster id as 32 hexadecimal digits; `None` until the node is a member.
     pub cluster_id: Option<String>,

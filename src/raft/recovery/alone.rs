@@ -39,29 +39,16 @@ use crate::{
 };
 
 /// The cluster state that can be recovered from one node's data directory.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct RecoveryPlan {
-    /// A summary of the node's data.
-    #[serde(flatten)]
-    pub contents: Contents,
-    /// The term of the last log entry. The node with the highest term has the newest log. Leaders can share a term, so
-    /// `roomraft recover --check` also prints the entry's leader, which breaks ties.
-    pub last_term: u64,
-    /// The index of the last log entry. If term and leader are equal, the higher index is newer. Later entries on other
-    /// nodes are lost.
-    pub last_index: u64,
-    /// The members that recovery removes, as `SERVER at ADDRESS`.
-    pub given_up: Vec<String>,
-}
-
-/// A [`RecoveryPlan`] with the id of the leader that wrote the last log entry. The id is needed to find the newest log:
-/// logs are compared by term, then leader, then index.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RecoveryReport {
     #[serde(flatten)]
-    pub(crate) plan: RecoveryPlan,
+    pub(crate) contents: Contents,
+    /// The term of the last log entry. Logs are compared by term, then leader, then index.
+    pub(crate) last_term: u64,
+    pub(crate) last_index: u64,
+    /// The members that recovery removes, as `SERVER at ADDRESS`.
+    pub(crate) given_up: Vec<String>,
     pub(crate) last_leader: u64,
     /// The rooms whose saved state cannot be read on this node.
     pub(crate) damaged_rooms: Vec<RoomId>,
@@ -75,28 +62,9 @@ struct End {
     damaged_rooms: Vec<RoomId>,
 }
 
-/// Reports what [`recover`] would keep and remove. Opens the directory as a normal start does, and makes no other
-/// changes. Logs an error for each room that is damaged on this node.
-///
-/// # Errors
-/// [`RecoveryError`], as [`recover`].
-pub async fn recovery_plan(data_dir: &Path) -> Result<RecoveryPlan, RecoveryError> {
-    Ok(RecoveryReport::check(data_dir).await?.plan)
-}
-
-/// Turns the node stored in `data_dir` into a new single-node cluster, keeping all its data. The node must be stopped.
-/// The new cluster rejects the old cluster's other nodes, unless they join with empty data directories.
-///
-/// # Errors
-/// [`RecoveryError::Refused`] if the node is not a member of a cluster, or is already the only member;
-/// [`RecoveryError::Storage`] if the directory is in use, damaged or not writable, in which case the call can be
-/// retried.
-pub async fn recover(data_dir: &Path) -> Result<RecoveryPlan, RecoveryError> {
-    Ok(RecoveryReport::recover(data_dir).await?.plan)
-}
-
 impl RecoveryReport {
-    /// Reports what a recovery would keep and remove. Implements [`recovery_plan`].
+    /// Reports what a recovery would keep and remove. Opens the directory as a normal start does, and
+    /// makes no other changes.
     pub(crate) async fn check(data_dir: &Path) -> Result<Self, RecoveryError> {
         let storage = Storage::open(data_dir, EventHub::default()).await?;
         let end = end(&storage).await;
@@ -104,7 +72,8 @@ impl RecoveryReport {
         end.map(|(node, end)| report(node, &end))
     }
 
-    /// Recovers the node as a single-node cluster. Implements [`recover`].
+    /// Turns the stopped node into a new single-node cluster, with all its data. That cluster rejects the other nodes
+    /// of the old one, unless they join with empty data directories. After a storage error, the call can be retried.
     pub(crate) async fn recover(data_dir: &Path) -> Result<Self, RecoveryError> {
         let storage = Storage::open(data_dir, EventHub::default()).await?;
         let recovered = take_over(&storage, data_dir).await;
@@ -212,13 +181,14 @@ async fn damaged_rooms(storage: &Storage, registry: Registry) -> io::Result<Vec<
 
 fn report(node: NodeNumber, end: &End) -> RecoveryReport {
     let others = end.members.iter().filter(|(member, _)| **member != node);
-    let plan = RecoveryPlan {
+    RecoveryReport {
         contents: Contents::of(&end.registry),
         last_term: end.last.leader_id.term,
         last_index: end.last.index,
         given_up: others.map(|(_, member)| member.to_string()).collect(),
-    };
-    RecoveryReport { plan, last_leader: end.last.leader_id.node_id, damaged_rooms: end.damaged_rooms.clone() }
+        last_leader: end.last.leader_id.node_id,
+        damaged_rooms: end.damaged_rooms.clone(),
+    }
 }
 
 #[cfg(test)]
@@ -269,7 +239,7 @@ mod tests {
             let folder = tempfile::tempdir().expect("a folder");
             let node = killed(folder.path(), entries).await;
             let report = RecoveryReport::recover(folder.path()).await.expect("recovered");
-            assert_eq!((report.plan.last_term, report.last_leader, report.plan.last_index), (1, 9, 500));
+            assert_eq!((report.last_term, report.last_leader, report.last_index), (1, 9, 500));
             let storage = Storage::open(folder.path(), EventHub::default()).await.expect("it starts again");
             let last = storage.log().get_log_state().await.expect("read").last_log_id;
             assert_eq!(last, Some(log_id(501)), "after {entries} entries");

@@ -22,11 +22,6 @@ use std::{io, path::PathBuf};
 use serde::Serialize;
 
 pub(in crate::raft) use self::backup::stream;
-pub use self::{
-    alone::{RecoveryPlan, recover, recovery_plan},
-    backup::check_backup,
-    found::restore_backup,
-};
 use super::storage::error::StorageError;
 use crate::registry::Registry;
 

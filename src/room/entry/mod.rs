@@ -189,6 +189,7 @@ impl GroupRequest {
 /// The seats that were reserved for a group of players.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[non_exhaustive]
 pub struct GroupSeats {
     /// The room in which the seats are reserved.
     pub room_id: RoomId,
@@ -202,6 +203,7 @@ pub type Responder = Box<dyn FnOnce(&JoinedRoom) -> Option<Outgoing> + Send>;
 
 /// The result of a successful join to a room on this server.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct JoinedRoom {
     /// The room that the player has joined.
     pub room_id: RoomId,
@@ -217,6 +219,7 @@ pub struct JoinedRoom {
 
 /// Tells a player which server its room is on.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Redirect {
     /// The server that the player is redirected to.
     pub server_id: Option<ServerId>,

@@ -37,6 +37,7 @@ pub enum RoomFate {
 /// One room of a drained server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[non_exhaustive]
 pub struct DrainedRoom {
     /// The room's id.
     pub room_id: RoomId,
@@ -52,6 +53,7 @@ pub struct DrainedRoom {
 /// The result of draining a server.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[non_exhaustive]
 pub struct DrainReport {
     /// All rooms that the server had, in order of their ids.
     pub rooms: Vec<DrainedRoom>,

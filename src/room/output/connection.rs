@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// How many bytes a send queue holds, unless configured otherwise.
-pub const SEND_QUEUE_BYTES: usize = 4 * 1024 * 1024;
+pub(crate) const SEND_QUEUE_BYTES: usize = 4 * 1024 * 1024;
 /// The memory that a queued message takes beside its content: its place in the channel, and its allocation's header.
 const MESSAGE_OVERHEAD_BYTES: usize = 80;
 
@@ -195,7 +195,7 @@ pub struct SendQueue {
 }
 
 impl Connection {
-    /// Creates a connection whose queue holds up to `capacity` messages and up to [`SEND_QUEUE_BYTES`] bytes.
+    /// Creates a connection whose queue holds up to `capacity` messages and up to 4 MiB.
     pub fn new(capacity: usize) -> (Self, SendQueue) {
         Self::with_bytes(capacity, SEND_QUEUE_BYTES)
     }

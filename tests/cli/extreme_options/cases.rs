@@ -6,8 +6,8 @@ use roomraft::{
     adapter::{MemoryOptions, SnapshotTerms},
     client::ClientConfig,
     gateway::GatewayConfig,
+    internals::LinkLimits,
     prelude::*,
-    quic::LinkLimits,
     raft::{RaftTiming, SnapshotLimits},
 };
 

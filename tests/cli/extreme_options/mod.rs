@@ -18,9 +18,9 @@ use roomraft::{
     adapter::{Consistency, MemoryOptions},
     client::{Client, ClientConfig, Event, JoinOptions},
     gateway::GatewayConfig,
+    internals::{Endpoint, Hello, Identity, LinkLimits, Peer, StreamHandler},
     model::NodeId,
     prelude::*,
-    quic::{Endpoint, Hello, Identity, LinkLimits, Peer, StreamHandler},
 };
 use test_support::{
     ports::{free_address, raise_open_file_limit},

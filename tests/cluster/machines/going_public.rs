@@ -6,7 +6,7 @@ use std::{env, fs, path::Path, process::Command, time::Duration};
 
 use roomraft::{
     async_trait,
-    gateway::{AuthError, AuthRequest, Authenticator, NoLogin, User},
+    gateway::{AuthError, AuthRequest, Authenticator, User},
     node::Game,
 };
 use serde_json::json;
@@ -194,8 +194,8 @@ impl Authenticator for Mirror {
         if request.target == "/address" { Err(AuthError(request.remote.ip().to_string())) } else { Ok(None) }
     }
 
-    async fn authenticate(&self, token: &str) -> Result<User, AuthError> {
-        NoLogin.authenticate(token).await
+    async fn authenticate(&self, _: &str) -> Result<User, AuthError> {
+        Err(AuthError("there is no login".to_owned()))
     }
 
     fn is_required(&self) -> bool {

@@ -5,9 +5,10 @@ use std::{sync::Arc, time::Duration};
 use roomraft::{
     adapter::{Consistency, DistributedAdapter},
     clock::Clock,
+    internals::restore_backup,
     model::NewServer,
     quic::{ClusterSecret, ClusterSecurity},
-    raft::{RaftAdapter, RaftConfig, RaftOptions, RaftRole, restore_backup},
+    raft::{RaftAdapter, RaftConfig, RaftOptions, RaftRole},
 };
 use test_support::{ports::free_address, wait::until};
 

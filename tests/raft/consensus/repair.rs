@@ -3,8 +3,7 @@
 use std::{fs, io, time::Duration};
 
 use roomraft::{
-    internals::{OutgoingSnapshot, RaftNode, do_everything_here},
-    raft::check_backup,
+    internals::{OutgoingSnapshot, RaftNode, check_backup, do_everything_here},
     registry::Format,
 };
 use test_support::ports::free_address;

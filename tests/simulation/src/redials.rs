@@ -5,8 +5,9 @@ use std::{num::NonZeroUsize, sync::Arc, time::Duration};
 use rand::Rng;
 use roomraft::{
     async_trait,
+    internals::{Endpoint, Hello, Identity, Peer, StreamHandler},
     model::{NodeId, ServerId},
-    quic::{ClusterSecret, ClusterSecurity, Endpoint, Hello, Identity, Peer, StreamHandler},
+    quic::{ClusterSecret, ClusterSecurity},
 };
 use tokio::time::sleep;
 

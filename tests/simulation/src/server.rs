@@ -14,9 +14,9 @@ use parking_lot::Mutex;
 use roomraft::{
     adapter::{AdapterError, DistributedAdapter, EventFilter, EventItem},
     clock::Clock,
-    internals::{Attribute, Partners, QueueEntrance, RaftNode, unsaved_rooms},
+    internals::{Attribute, Endpoint, Identity, Partners, QueueEntrance, RaftNode, unsaved_rooms},
     model::{DistributedEvent, EventKind, EventPayload, Metadata, NodeId, RoomId, ServerId},
-    quic::{ClusterSecurity, Endpoint, Identity},
+    quic::ClusterSecurity,
     raft::{RaftAdapter, RaftConfig, RaftOptions, SnapshotLimits},
     room::{DistributedRoomManager, ManagerOptions, RoomConfig},
 };
