@@ -16,9 +16,9 @@ use crate::{
     clock::millis,
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
-        Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot,
-        RoomType, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatState,
-        ServerEpoch, ServerId, ServerRegistration, ServerStatus, ServerUpdate, Sleep,
+        Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomType,
+        RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatState, ServerEpoch,
+        ServerId, ServerRegistration, ServerStatus, ServerUpdate, Sleep,
     },
     registry::{Operation, Registry, Rejection},
     util::{task::join_all, test_mode::NodeRng},

@@ -18,9 +18,9 @@ use crate::{
         ServerEpoch, ServerId, ServerRegistration, ServerStatus,
     },
     registry::{
-        BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence,
-        InternalOperation, KeyEntry, NewEndings, Operation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey,
-        SleepRule, StoredCall, UNCHOSEN_TTL_MS, limits,
+        BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, InternalOperation,
+        KeyEntry, NewEndings, Operation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule, StoredCall,
+        UNCHOSEN_TTL_MS, limits,
     },
 };
 

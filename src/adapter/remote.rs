@@ -28,8 +28,7 @@ pub(crate) type ServerList = Arc<Vec<ServerRegistration>>;
 pub enum Freshness {
     /// The counts come from a cache. The more servers there are, the older the cache may be.
     Cached,
-    /// The counts are read after the server list is requested. If any server runs an older version of this crate, the
-    /// counts may be as stale as a local read.
+    /// The counts are read after the server list is requested.
     Current,
 }
 

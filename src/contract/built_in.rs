@@ -91,7 +91,6 @@ pub(super) async fn a_sleeping_room_expires_with_its_snapshot(cluster: &Cluster)
     let (owner, room) = saved_room(cluster).await;
     owner.handle.put_to_sleep(&room.room_epoch(), 1, Sleep::new(None, Some(50))).await.unwrap();
     if let Some(registry) = owner.handle.internal() {
-        // A Raft cluster with an older data format refuses this, and uses the room's own TTL.
         let _ = registry.declare_sleep(&owner.epoch, &room.room_type, SleepRule::ExpireAfter(50)).await;
     }
     until("the room expires", async || cluster.room(&room.room_id).await.map_or(Ok(()), |room| Err(room.state))).await;

@@ -30,7 +30,7 @@ pub(crate) enum Begun<P, R> {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KeyError {
-    #[error("idempotency keys need a built-in backend, and on Raft data format 8")]
+    #[error("idempotency keys need a built-in backend")]
     Unsupported,
     #[error("there is no space for more idempotency keys")]
     Full,

@@ -1,4 +1,4 @@
-//! Retries the rooms for which an earlier release or data format has scheduled no retry.
+//! A migration: retries the rooms that have failed before data format 8, which scheduled no retries.
 //!
 //! The registry has no pause for such a room. One retry is enough: if the room fails again, it gets a pause.
 
@@ -12,7 +12,7 @@ use crate::{
     model::{RoomQuery, RoomRegistration, RoomState},
 };
 
-/// Interval for checking the data format, and for repeating the search after an error.
+/// Interval for repeating the search after an error.
 const PERIOD: Duration = Duration::from_secs(2);
 
 /// Searches once, as soon as the backend stores pauses.

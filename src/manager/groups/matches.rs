@@ -15,9 +15,7 @@ use crate::{
         DistributedRoomManager, hosting::match_watchers::StartedMatch, placement::new_rooms::preferring,
         refusal::refusal,
     },
-    model::{
-        Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatId, SeatRequest, SeatTarget,
-    },
+    model::{Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatId, SeatRequest, SeatTarget},
     room::{JoinError, entry::token::SessionToken},
 };
 

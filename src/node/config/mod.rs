@@ -40,7 +40,6 @@ use std::{
 
 pub(crate) use self::{
     arguments::NodeArguments,
-    data_dir::has_raft_node,
     dev::DevArguments,
     environment::{check_worker_threads, log_filter, variable_warnings},
     error::{ConfigError, clap_line, one_line},
@@ -264,7 +263,12 @@ impl NodeConfig {
                 LogFormat::Text,
                 &[("text", LogFormat::Text), ("json", LogFormat::Json)],
             )?,
-            format_max: Format::up_to(number("format-max", given.format_max, Format::NEWEST.number(), Format::OLDEST_IN_USE.number()..=99)?),
+            format_max: Format::up_to(number(
+                "format-max",
+                given.format_max,
+                Format::NEWEST.number(),
+                Format::OLDEST_IN_USE.number()..=99,
+            )?),
             store_quota_bytes: store_quota(given.store_quota_bytes)?,
             accepts_no_aof: given.redis_accept_no_aof.unwrap_or(false),
             ops_token: ops_token()?,

@@ -76,8 +76,7 @@ pub(super) async fn send(node: &RaftNode, leases: &Leases, server: &ServerEpoch)
     }
 }
 
-/// Sends the death report to one voter. Returns `None` if the voter does not reply, or runs an older version that does
-/// not support death reports.
+/// Sends the death report to one voter. Returns `None` if the voter does not reply.
 async fn report_to(
     node: &RaftNode,
     leases: &Leases,

@@ -9,7 +9,7 @@ use crate::{
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, Revision, RoomId, ServerId},
 };
 
-/// Stands for events that a node has missed. Earlier releases ignore it, as they do all bytes that are no event.
+/// Stands for events that a node has missed.
 pub(super) const GAP_MARKER: &[u8] = &[];
 
 /// An event on its way to another node.

@@ -46,13 +46,8 @@ impl Sizes {
 mod tests {
     use super::*;
 
-    const LARGE: Sizes = Sizes {
-        setting: 128 * MIB,
-        snapshot: 5 * MIB,
-        is_snapshot_full: false,
-        rooms: 995 * MIB,
-        free: u64::MAX,
-    };
+    const LARGE: Sizes =
+        Sizes { setting: 128 * MIB, snapshot: 5 * MIB, is_snapshot_full: false, rooms: 995 * MIB, free: u64::MAX };
 
     fn due_after(sizes: Sizes) -> Option<u64> {
         (0..2000).find(|mebibytes| sizes.is_snapshot_due(mebibytes * MIB + 1))

@@ -12,9 +12,9 @@ use tracing::warn;
 
 use super::{log_limits::Sizes, purge_marks::PurgeMarks};
 use crate::raft::{
-        peers::links::Links,
-        storage::{RaftHandle, log::LogStore, state::shared_registry::SharedRegistry},
-        types::LogId,
+    peers::links::Links,
+    storage::{RaftHandle, log::LogStore, state::shared_registry::SharedRegistry},
+    types::LogId,
 };
 
 const CHECK_EVERY: Duration = Duration::from_millis(250);

@@ -113,8 +113,7 @@ impl Leadership {
         is_much_nearer(offer, own).then_some(node)
     }
 
-    /// Queries a voter's round-trip time to a majority. A voter on an older release rejects the request, so leadership
-    /// is never moved to it to reduce latency.
+    /// Queries a voter's round-trip time to a majority.
     async fn offer_of(&self, node: NodeNumber) -> Option<(Duration, NodeNumber)> {
         let address = self.links.address_of(node, "");
         let timeout = self.timing.current().raft.request;

@@ -175,7 +175,7 @@ impl MemberMonitor {
         members.iter().filter(|(node, _)| is_polled(**node)).map(|(node, member)| (*node, member.clone())).gather()
     }
 
-    /// Fetches the leader's list of reachable members. A leader on an older release does not provide one.
+    /// Fetches the leader's list of reachable members.
     async fn report(&self, polling: &Polling) -> Option<BTreeMap<NodeNumber, u64>> {
         let leader = polling.leader.filter(|_| polling.wants_report())?;
         let address = self.links.address_of(leader, "");

@@ -54,7 +54,7 @@ pub(in crate::raft) enum PeerRequest {
     /// Remove the given node from the membership.
     Leave(NodeNumber),
     Application(ApplicationRequest),
-    /// Ask a voter for its round trip to a majority. Older releases refuse this and all later variants as malformed.
+    /// Ask a voter for its round trip to a majority.
     MajorityRoundTrip,
     /// Ask the leader which members are reachable.
     MemberReport,
@@ -126,17 +126,16 @@ pub enum ApplicationRequest {
     Publish(Vec<Vec<u8>>),
     /// Query the time of each server's last heartbeat. Answered by `LastHeartbeats`.
     LastHeartbeats,
-    /// Report that a server's process has exited. Answered by `ReportReceipt`. Older releases reject this request as
-    /// malformed.
+    /// Report that a server's process has exited. Answered by `ReportReceipt`.
     ReportDeath(ServerEpoch),
-    /// Read the node's wall clock. Answered by `WallClock`. Sent only since data format 8.
+    /// Read the node's wall clock. Answered by `WallClock`.
     WallClock,
-    /// Query the node's disk space and stated quota. Answered by `Space`. Sent only since data format 8.
+    /// Query the node's disk space and stated quota. Answered by `Space`.
     Space,
-    /// Pace saves by this free space of the fullest voter, in bytes. Answered by `Done`. Sent only since data format 9.
+    /// Pace saves by this free space of the fullest voter, in bytes. Answered by `Done`.
     LeastFree(Option<u64>),
     /// Deliver events like `Publish`. Those marked with `true` are messages to rooms that the receiver may refuse.
-    /// Answered by `Accepted`. Sent only since data format 9.
+    /// Answered by `Accepted`.
     PublishConditional(Vec<(bool, Vec<u8>)>),
 }
 

@@ -105,8 +105,7 @@ impl SpaceMeter {
     }
 
     pub(in crate::raft) fn status(&self) -> StoreStatus {
-        let (bytes, quota) =
-            self.registry.read(|registry| (registry.stored_bytes(), self.quota(registry)));
+        let (bytes, quota) = self.registry.read(|registry| (registry.stored_bytes(), self.quota(registry)));
         let disk = self.disk();
         StoreStatus {
             bytes,

@@ -5,8 +5,6 @@
 //!                                                            ├─ the least free space, to each member's pacer
 //!                                                            └─ the learners that may become voters
 //! ```
-//!
-//! Before data format 8 the log cannot hold a quota. Each node then checks its own proposals against its own report.
 
 pub(in crate::raft) mod keeper;
 pub(in crate::raft) mod meter;

@@ -6,7 +6,7 @@
 //! DATA/log/            the Raft log and the vote: the source of truth
 //! DATA/checkpoint      the newest Raft snapshot: with the packs, the source of truth for purged entries
 //! DATA/packs/          the snapshots of rooms
-//! DATA/snapshots/      the newest Raft snapshot below data format 8
+//! DATA/snapshots/      in old data, the newest Raft snapshot
 //! DATA/sled/           the state machine's store: rebuilt from snapshot and log if it may be damaged
 //! DATA/sled.clean      marker of a clean shutdown, removed at the next start: the store is complete
 //! DATA/rejected.json   why the cluster has rejected a node of this directory, if it has
