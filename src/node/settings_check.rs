@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use super::config::{Backend, ConfigError, NodeConfig, has_raft_node};
+use super::config::{Backend, ConfigError, NodeConfig};
+use crate::util::raft_folder::has_raft_node;
 use crate::{
     certificate::CertificateFile,
     quic::{ClusterSecurity, certificate_flaw},

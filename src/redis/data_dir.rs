@@ -11,13 +11,14 @@ use std::{
 use crate::{
     adapter::{AdapterError, AdapterResult, CRASH_MARKERS_FILE},
     model::NodeId,
-    util::private_files::{create_file, create_folder, open_lock, restrict_to_owner},
+    util::{
+        private_files::{create_file, create_folder, open_lock, restrict_to_owner},
+        raft_folder::has_raft_node,
+    },
 };
 
 /// Name of the file in the data directory that stores the node id.
 const FILE: &str = "redis-node-id";
-/// A file that only a Raft node keeps in its data directory.
-const RAFT_FILE: &str = "identity.json";
 
 /// A node's id and the exclusive lock on its data directory.
 #[derive(Debug)]
@@ -49,7 +50,7 @@ impl DataDir {
             tracing::warn!(folder = %folder.display(), %error, "other users may read this node's id: chmod it");
         }
         let path = folder.join(FILE);
-        let has_raft_data = folder.join(RAFT_FILE).exists();
+        let has_raft_data = has_raft_node(folder);
         match fs::read_to_string(&path) {
             Ok(text) => match text.trim().parse().ok().filter(|number| *number > 0) {
                 Some(number) => {

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{ConfigError, NodeArguments};
-use crate::model::ServerId;
+use crate::{model::ServerId, util::raft_folder::has_raft_node};
 
 const ROOT: &str = "roomraft-data";
 
@@ -38,9 +38,4 @@ pub(super) fn raft_data_dir(given: &NodeArguments, server_id: &ServerId) -> Resu
             Err(ConfigError::flag("data-dir", problem, "name this node's folder, or give a new node a --server-id"))
         }
     }
-}
-
-/// Whether a Raft node has run in `folder`.
-pub(crate) fn has_raft_node(folder: &Path) -> bool {
-    folder.join("identity.json").exists()
 }

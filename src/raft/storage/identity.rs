@@ -11,7 +11,7 @@ use super::{error::StorageError, files::replace_durably};
 use crate::{raft::types::NodeNumber, registry::ProposerId};
 
 /// The file's name in the data directory.
-pub(super) const FILE: &str = "identity.json";
+pub(super) const FILE: &str = crate::util::raft_folder::IDENTITY_FILE;
 
 /// A node's identity, as stored in its data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
