@@ -25,7 +25,7 @@ use super::{
 /// Environment variable that carries the node's arguments when a test function runs in place of the `roomraft` binary.
 pub const ARGUMENTS: &str = "TEST_NODE";
 
-/// The cluster secret of a [`Cluster`], and of any node with `--redis-url`.
+/// The cluster secret of a [`Cluster`], and of any node on Redis.
 const SECRET: &str = "a secret of these tests alone";
 /// The operators' token for [`SECRET`].
 static TOKEN: LazyLock<String> = LazyLock::new(|| ClusterSecret::parse(SECRET).expect("a secret").ops_token());
@@ -221,11 +221,9 @@ impl Node {
                 command.args([test, "--exact", "--ignored", "--nocapture"]).env(ARGUMENTS, arguments.join("\n"))
             }
         };
-        if self.flag("--redis-url").is_some() {
-            command.env("ROOMRAFT_SECRET", SECRET);
-        }
         let mut settings = self.arguments.iter().chain(self.variables.iter().map(|(name, _)| name));
         if settings.any(|setting| setting == "--redis-url" || setting == "ROOMRAFT_REDIS_URL") {
+            command.env("ROOMRAFT_SECRET", SECRET);
             // A `RedisServer` has no append-only file, so that a restart empties it.
             command.env("ROOMRAFT_REDIS_ACCEPT_NO_AOF", "true");
         }
