@@ -140,15 +140,10 @@ impl Core {
         *self.census.lock()
     }
 
-    /// Reads the next element of a script's reply: the number of servers, whether any adapter runs an older release,
-    /// and the shard counts. Caches them all.
+    /// Reads the next element of a script's reply: the number of servers, and the shard counts. Caches them all.
     pub(super) fn note_census(&self, answer: &mut Answer) -> AdapterResult<()> {
         let mut reported = answer.list()?;
-        let mut census = self.census.lock();
-        census.servers = reported.number()?;
-        if reported.text()? == "1" {
-            census.legacy_at = Some(Instant::now());
-        }
+        self.census.lock().servers = reported.number()?;
         self.shard_counts.note(reported.number()?);
         self.shard_counts.note_settled(reported.number()?);
         Ok(())
@@ -204,9 +199,6 @@ impl Core {
         }
         if let Some(service) = &*self.end_service.lock() {
             call.insert("end_service".to_owned(), service.as_str().into());
-        }
-        if census.has_legacy() {
-            call.insert("legacy_ids".to_owned(), true.into());
         }
         self.call(script, &shard_base(&self.options.prefix, shard), call, extra).await
     }

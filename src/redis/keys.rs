@@ -4,8 +4,7 @@
 //! name of its shard: `arena__0-hk3j2k4l5m` is in `arena#0`. For a room id that a server chose, a separate key holds
 //! the name of the shard.
 //!
-//! Format 5 adapters generate `arena#0-hk3j2k4l5m`, which needs escaping in URLs, and mistake the `__` form for a
-//! chosen id. While the fleet has such an adapter, all adapters generate the `#` form.
+//! Data of format 5 has generated ids such as `arena#0-hk3j2k4l5m`, which are still read.
 
 use std::{fmt, ops::RangeInclusive};
 

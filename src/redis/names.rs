@@ -14,9 +14,9 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, AdapterResult},
-    model::{RoomId, RoomRegistration, RoomType},
+    model::{RoomId, RoomType},
     registry::Rejection,
-    util::task::{join_all, spawn},
+    util::task::join_all,
 };
 
 /// How long a reservation of a server-chosen room id is protected while the room does not exist yet, in milliseconds.
@@ -168,25 +168,6 @@ impl Core {
             call.insert("replace".to_owned(), present.into());
         }
         Err(Rejection::RoomExists(room_id.clone()).into())
-    }
-
-    /// Writes an id-to-shard key for a generated room id, so that an older release (data format 5) can find the room
-    /// after a downgrade. Runs in the background, since this release does not need the key.
-    pub(super) fn name_for_rollback(&self, room: &RoomRegistration) {
-        let is_unknown_form = |shard: &ShardName| !room.room_id.as_str().starts_with(shard.as_str());
-        let Some(shard) = ShardName::in_room_id(&room.room_id).filter(is_unknown_form) else {
-            return;
-        };
-        let Ok(link) = self.link() else {
-            return;
-        };
-        let key = format!("{}shard", name_base(&self.options.prefix, &room.room_id));
-        let write = redis::Cmd::set(key, format!("{shard}|{}", room.created_at));
-        spawn(async move {
-            if let Err(error) = link.query(&write).await {
-                tracing::debug!(%error, "the previous release would not find a new room");
-            }
-        });
     }
 
     /// Releases a room id that is no longer used in `shard`.

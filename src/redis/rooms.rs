@@ -51,7 +51,6 @@ impl Core {
         let (shard, mut answer) = self.create_in_shard(room, usual, is_vacant, &mut call, &[]).await?;
         let room = records::room(&answer.fields()?)?;
         if self.keeps_capacity(&shard, &call, &room).await? {
-            self.name_for_rollback(&room);
             return Ok(room);
         }
         Err(Rejection::ServerFull(server.server_id.clone()).into())
@@ -208,7 +207,7 @@ impl Core {
     }
 
     pub(super) async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
-        // The type's declared rule replaces the TTL of the note, which older releases would apply.
+        // The type's declared rule replaces the TTL of the note.
         let sleep = Sleep { ttl_ms: None, ..sleep };
         let mut call = room_arguments("sleep", room);
         call.extend(arguments!({ "once": call_name(), "version": number(version), "note": sleep.note() }));

@@ -158,9 +158,6 @@ impl Core {
                 call.insert("by".to_owned(), call_name().into());
                 let answer = self.join_in(shard, &mut call).await?;
                 let Some(grant) = answer.map(|mut answer| records::grant(&mut answer)).transpose()? else { break };
-                if grant.created {
-                    self.name_for_rollback(&grant.room);
-                }
                 if !grant.created || self.keeps_capacity(shard, &call, &grant.room).await? {
                     return Ok(Some(grant));
                 }

@@ -2,7 +2,7 @@
 //!
 //! | channel | carries | subscribers |
 //! |---|---|---|
-//! | `C` | every event | adapters with subscribers to all room or player events; every adapter while a format 5 adapter is running |
+//! | `C` | every event | adapters with subscribers to all room or player events |
 //! | `C:fleet` | events of servers and of the application | every adapter |
 //! | `C:NODE` | messages to the node's rooms | that node |
 //! | `C:NODE:rooms` | events of the node's rooms, requests to claim rooms or to send a heartbeat, answers to its requests and tickets | that node |

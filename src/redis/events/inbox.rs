@@ -115,11 +115,6 @@ impl Inbox {
             Source::Node if event.kind != EventKind::RoomMessage => self.own.push(event),
             Source::Fleet => self.own.push(event),
             Source::All | Source::Node => {
-                if event.kind == EventKind::ServerOffline {
-                    // When rooms lose their owner, the other servers must be asked to claim the rooms. Older adapters
-                    // (data format 5) do not send that request, so create the request locally.
-                    self.own.push(claim_request());
-                }
                 self.all.push(event.clone());
                 self.own.push(event);
             }

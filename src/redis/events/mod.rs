@@ -69,7 +69,6 @@ impl Bus {
         let mut listener = Listener {
             access: core.link()?.access(),
             reconnections: core.link()?.reconnections(),
-            has_legacy: core.census().has_legacy(),
             core,
             waiting: Arc::clone(&waiting),
             requests,
@@ -131,7 +130,6 @@ struct Listener {
     moves: usize,
     /// The last time at which a local subscriber needed the `all` channel.
     all_wanted_at: Option<Instant>,
-    has_legacy: bool,
 }
 
 struct Subscription {
@@ -224,25 +222,17 @@ impl Listener {
         if self.core.inbox.all.hub.has_subscribers() {
             self.all_wanted_at = Some(Instant::now());
         }
-        self.has_legacy || self.all_wanted_at.is_some_and(|time| time.elapsed() < ALL_LINGER)
+        self.all_wanted_at.is_some_and(|time| time.elapsed() < ALL_LINGER)
     }
 
     /// Subscribes to or unsubscribes from the `all` channel, as needed.
     async fn adjust(&mut self, subscription: &mut Subscription) -> RedisResult<()> {
-        let had_legacy = std::mem::replace(&mut self.has_legacy, self.core.census().has_legacy());
         let needs_all = self.needs_all();
-        let inbox = &self.core.inbox;
         let channel = &self.core.channels.all;
-        if had_legacy != self.has_legacy {
-            inbox.invalidate();
-        }
         if needs_all && !subscription.has_all {
             self.access.in_time(subscription.sink.subscribe(channel)).await?;
             // Report all events up to now as missed. On Redis, a revision's index is its time in microseconds.
-            inbox.all.lag(Revision { index: self.core.options.clock.wall_ms() * 1_000, ordinal: 0 });
-            if self.has_legacy {
-                inbox.own.lag(Revision::default());
-            }
+            self.core.inbox.all.lag(Revision { index: self.core.options.clock.wall_ms() * 1_000, ordinal: 0 });
         } else if !needs_all && subscription.has_all {
             self.access.in_time(subscription.sink.unsubscribe(channel)).await?;
         }
@@ -259,8 +249,6 @@ impl Listener {
                 // The waiting call may have timed out.
                 let _ = waiting.send(());
             }
-        } else if payload == b"legacy" {
-            self.core.census.lock().legacy_at = Some(Instant::now());
         } else if let Some(count) = payload.strip_prefix(b"shards ") {
             // Later events wait, since they may concern a new shard.
             self.core.verify_shard_count(String::from_utf8_lossy(count).parse().unwrap_or_default()).await;

@@ -13,10 +13,6 @@ pub(in crate::redis) const SMALL_FLEET_MAX: u32 = 16;
 const TICKING_SERVERS: f64 = 3.0;
 /// Maximum interval between reconciliations of a server's rooms with the registry.
 const COMPARISON_MAX: Duration = Duration::from_secs(30);
-/// How long to stay compatible with adapters of an older release (data format 5) after one was last seen. Those
-/// adapters do not update the shards' index of server loads. This period lets every server repair its index entry by
-/// reconciling its rooms.
-const LEGACY_LINGER: Duration = COMPARISON_MAX.saturating_add(Duration::from_secs(5));
 /// Maximum age of a cached server list for local reads.
 pub(super) const LOCAL_AGE: Duration = Duration::from_millis(250);
 
@@ -25,9 +21,6 @@ pub(super) const LOCAL_AGE: Duration = Duration::from_millis(250);
 pub(in crate::redis) struct Census {
     /// How many servers have a lease.
     pub(in crate::redis) servers: u32,
-    /// When an older (format 5) adapter was last seen. Such adapters publish only on the `all` channel and do not index
-    /// their changes.
-    pub(in crate::redis) legacy_at: Option<Instant>,
     /// Time of this adapter's last heartbeat.
     pub(super) heartbeat_at: Option<Instant>,
     /// Number of this adapter's script calls that failed without a result.
@@ -41,10 +34,6 @@ fn is_within(time: Option<Instant>, age: Duration) -> bool {
 impl Census {
     pub(in crate::redis) fn is_large(&self) -> bool {
         self.servers > SMALL_FLEET_MAX
-    }
-
-    pub(in crate::redis) fn has_legacy(&self) -> bool {
-        is_within(self.legacy_at, LEGACY_LINGER)
     }
 
     /// Returns the probability that this adapter runs a given maintenance tick. The probability falls as the number of

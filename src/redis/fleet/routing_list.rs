@@ -15,7 +15,7 @@ use super::{
     view::PART_MAX,
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, Freshness, ServerList},
+    adapter::{AdapterError, AdapterResult, Freshness, ServerList},
     clock::Clock,
     model::{ServerId, ServerRegistration},
     redis::{
@@ -43,9 +43,6 @@ impl Core {
     pub(in crate::redis) async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
         let census = self.census();
         let clock = Clock::system();
-        if census.has_legacy() {
-            return self.online_servers(Consistency::Local).await.map(Arc::new);
-        }
         let asked_at = clock.boot();
         let mut list = self.directory.list.lock().await;
         let gaps = self.inbox.gaps();

@@ -139,9 +139,6 @@ impl Core {
     /// Returns whether the `all` channel has subscribers: "some" (also if unknown) or "none". `None` without a cluster.
     async fn audience(&self) -> Option<&'static str> {
         let link = self.link().ok().filter(|link| link.access().is_cluster())?;
-        if self.census().has_legacy() {
-            return Some("some");
-        }
         let mut ask = redis::cmd("PUBSUB");
         let answer = timeout(PART_MAX, link.try_query(ask.arg("NUMSUB").arg(&self.channels.all))).await.ok().flatten();
         let counts = answer.and_then(|answer| redis::from_redis_value::<Vec<BTreeMap<String, u64>>>(answer).ok());

@@ -118,8 +118,6 @@ impl Raise<'_> {
         }
         let mut after = "0".to_owned();
         while !after.is_empty() {
-            // A server of an older release may have come back.
-            self.step("check", &[]).await?;
             let list = arguments!({ "op": "list", "after": after });
             let mut page = self.core.shard_plain(&scripts::GROWTH, shard, list).await?;
             after = page.text()?;

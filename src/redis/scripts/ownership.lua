@@ -137,7 +137,7 @@ local function type_sleeps()
   return sleeps == '1' or not sleeps and redis.call('EXISTS', base .. 'asleep') == 1
 end
 
--- Removes the TTL that an older release has written into a sleep note: the type's rule applies instead.
+-- A migration: removes the TTL that an older release has written into a sleep note: the type's rule applies instead.
 local function drop_note_ttl(room)
   change_room(room, { options = (string.gsub(room.options, '%d+$', '0')) })
 end
@@ -270,12 +270,9 @@ local function present_with_capacity(server_id, epoch)
   return copy
 end
 
--- `keys.rs` describes the two forms.
+-- `keys.rs` describes the form.
 local function generated_id(number)
   local digits = base36(number)
-  if call.legacy_ids then
-    return call.shard .. '-' .. digits
-  end
   return string.gsub(call.shard, '#(%d+)$', '__%1') .. '-' .. string.rep('0', NUMBER_LENGTH_MIN - #digits) .. digits
 end
 

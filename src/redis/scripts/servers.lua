@@ -10,11 +10,10 @@
 --              string  the shard count; only `shard_count.lua` and servers that know a higher one change it
 --   settled_shards
 --              string  an earlier shard count, while named rooms may still be placed by it
---   called     string  the time of the last call, with CALLED_MARK unless a handle of format 5 made it
+--   called     string  the time of the last call, then CALLED_MARK
 --   late       zset    servers by the time of their last heartbeat that came late
 --   reports:ID@EPOCH
 --              zset    the witnesses of the end of that server's process, by the time when they asked it for a heartbeat
---   legacy     string  exists while handles of format 5 use the registry
 --   changed    zset    server ids by the stamp of their record's last change or deletion, for OFFLINE_MS
 --   pending    hash    notes of work that is still to be done in the shards: sweeps, which remove the rooms of an
 --                      ended registration from it, and copies of changed records. Whoever finds a note finishes
@@ -119,24 +118,13 @@ local function forget(server_id)
   end
 end
 
--- Handles of format 5 announce themselves nowhere, but each writes `called` at least once a second, without this mark.
--- They read the marked value as the same number.
+-- This mark and the field `follows_shards` are only for servers of 0.1.11: see `model/encoding/last_release.rs`.
 local CALLED_MARK = '.0'
-local LEGACY_MS = 10000
-local has_legacy
 
 -- Records this call, and returns the time of the one before.
 local function note_call()
-  local called, legacy = unpack(redis.call('MGET', base .. 'called', base .. 'legacy'))
+  local called = redis.call('GET', base .. 'called')
   redis.call('SET', base .. 'called', text(now) .. CALLED_MARK)
-  has_legacy = legacy
-  if called and string.sub(called, -#CALLED_MARK) ~= CALLED_MARK then
-    has_legacy = true
-    set_for('legacy', '1', LEGACY_MS)
-    if not legacy then
-      publish_to_fleet('legacy')
-    end
-  end
   return called and tonumber(called) or now
 end
 
@@ -151,9 +139,9 @@ local function shard_counts()
   return count or '0', settled or count or '0'
 end
 
--- How many servers have a lease, whether there are handles of format 5, and the shard counts.
+-- How many servers have a lease, and the shard counts.
 local function census()
-  return { text(redis.call('ZCARD', base .. 'leases')), has_legacy and '1' or '0', shard_counts() }
+  return { text(redis.call('ZCARD', base .. 'leases')), shard_counts() }
 end
 
 -- After a time in which nobody could call, every lease begins anew: no server could renew its own. Each server calls at
@@ -246,7 +234,6 @@ local function register()
   shard_counts()
   local changes = call.row
   changes.epoch, changes.status, changes.by, changes.seen = text(stamp()), 'online', call.by, text(now)
-  -- An older release that registers under this id keeps the field, but changes the epoch.
   changes.follows_shards = changes.epoch
   write_record(id, record, changes)
   redis.call('ZADD', base .. 'all', 0, id)

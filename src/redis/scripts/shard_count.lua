@@ -12,20 +12,10 @@ local function check_count(count)
   end
 end
 
-local function check_releases(server_ids)
-  for _, server_id in ipairs(server_ids) do
-    local epoch, follows = unpack(redis.call('HMGET', base .. 'row:' .. server_id, 'epoch', 'follows_shards'))
-    if epoch ~= follows then
-      invalid('server ' .. server_id .. ' runs an older release, which would not see new shards: update all servers first')
-    end
-  end
-end
-
 local function change_count()
   local count = tonumber(redis.call('GET', base .. 'shards_per_type') or '')
   local server_ids = redis.call('ZRANGEBYSCORE', base .. 'leases', text(now), '+inf')
   check_count(count)
-  check_releases(server_ids)
   if call.step == 'raise' and count < call.shard_count then
     redis.call('SET', base .. 'settled_shards', text(count), 'NX')
     redis.call('SET', base .. 'shards_per_type', text(call.shard_count))

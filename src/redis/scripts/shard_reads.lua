@@ -53,7 +53,7 @@ local function index()
   local copy = server_copy(call.server)
   local reg = registration(call.server, copy.epoch or '0')
   if not call.offered and copy.epoch and copy.status ~= 'offline' then
-    -- Scripts of format 5 do not write `loads`. Each server lists its rooms regularly, which repairs its entry.
+    -- Data of format 5 has no `loads`. Each server lists its rooms regularly, which repairs its entry.
     if (redis.call('HGET', base .. 'loads', reg) or '0 0 0 0') ~= table.concat(load_of(reg), ' ') then
       change_load(reg, 0, 0)
     end

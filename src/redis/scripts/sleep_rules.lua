@@ -77,7 +77,7 @@ local function reindexed(member)
   redis.call('ZREM', base .. 'asleep', member)
 end
 
--- Does one step of indexing the rooms that an older release has put to sleep, if there are any.
+-- A migration: does one step of indexing the rooms that an older release has put to sleep, if there are any.
 local function index_sleeping_rooms()
   local asleep = redis.call('ZCARD', base .. 'asleep')
   if asleep == 0 or asleep <= redis.call('ZCARD', base .. 'asleep_since') then
