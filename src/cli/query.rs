@@ -112,14 +112,8 @@ impl ChangeRequest {
 
     /// Sends the admin command `verb` for the room, player or member `id`, and checks that the response contains the same id.
     pub(super) fn order(&self, verb: &str, id: &str, details: &[(&str, &str)]) -> Result<Value, Failure> {
-        // Send the id in the query string, because a proxy may alter an id in the path. If the node runs an older
-        // release that rejects the `id` parameter, retry with the id in the path.
-        let answer = match self.send(&format!("/admin/{verb}?{}", query_string(&[&[("id", id)], details].concat()))) {
-            Err(Failure::Fault(problem)) if problem.contains("unknown field `id`") => {
-                self.send(&format!("/admin/{verb}/{}?{}", encoded(id), query_string(details)))
-            }
-            answer => answer,
-        }?;
+        // Send the id in the query string, because a proxy may alter an id in the path.
+        let answer = self.send(&format!("/admin/{verb}?{}", query_string(&[&[("id", id)], details].concat())))?;
         let named = answer.get("playerId").or_else(|| answer.get("member")).unwrap_or(&answer["roomId"]);
         let is_meant = |(first, others): (RoomId, Vec<RoomId>)| {
             others.iter().chain([&first]).any(|room_id| named == room_id.as_str())

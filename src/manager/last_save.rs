@@ -24,7 +24,6 @@ use crate::{
     room::{
         RoomHandle,
         peers::{PeerMessage, Peers},
-        shared::rollout::answers_starts,
     },
     util::task::spawn,
 };
@@ -70,29 +69,19 @@ async fn keep_asking(local: &LocalServer, warning: &Once) {
     loop {
         // The last request, which waits for the answers, reports errors.
         let servers = local.adapter.dependent_servers().await.unwrap_or_default();
-        if !updated_servers(servers, warning).is_empty() {
+        if !servers.is_empty() {
+            warning.call_once(warn_of_lost_majority);
             let _ = local.shared.peers.send(None, &request).await;
         }
         sleep(REPEAT).await;
     }
 }
 
-/// Returns those of the dependent servers that know the request, which earlier releases do not.
-fn updated_servers(servers: Vec<ServerRegistration>, warning: &Once) -> Vec<ServerRegistration> {
-    if servers.is_empty() {
-        return servers;
-    }
-    let (updated, older): (Vec<_>, Vec<_>) = servers.into_iter().partition(answers_starts);
-    warning.call_once(|| {
-        tracing::warn!(
-            "without this node the other servers have no majority. If it is to go for good, start it again with its data \
-             directory, and run `roomraft leave` on it"
-        );
-        for server in older.iter().filter(|server| server.room_count > 0).map(|server| &server.server_id) {
-            tracing::warn!(%server, "this stop takes the majority from a server that is not updated, and so does not save");
-        }
-    });
-    updated
+fn warn_of_lost_majority() {
+    tracing::warn!(
+        "without this node the other servers have no majority. If it is to go for good, start it again with its data \
+         directory, and run `roomraft leave` on it"
+    );
 }
 
 async fn ask_until_saved(local: &LocalServer, warning: &Once) -> Result<(), Unanswered> {
@@ -101,13 +90,15 @@ async fn ask_until_saved(local: &LocalServer, warning: &Once) -> Result<(), Unan
     let prepare =
         async { AdapterResult::Ok((local.adapter.own_events().await?, local.adapter.dependent_servers().await?)) };
     let (events, servers) = timeout(patience, prepare).await.map_err(|_| Unanswered::Unlisted)??;
-    let updated = updated_servers(servers, warning);
+    if !servers.is_empty() {
+        warning.call_once(warn_of_lost_majority);
+    }
     let peers = &local.shared.peers;
     let request = rand::random();
     // The last server to stop takes the majority with it, so a request may still be under way.
     tokio::select! {
         biased;
-        saved = await_answers(peers, events, request, updated, patience) => saved,
+        saved = await_answers(peers, events, request, servers, patience) => saved,
         error = repeat_request(peers, request) => Err(error.into()),
     }
 }

@@ -22,7 +22,7 @@
 //! | `groups` | seats for a group, or for the match of a queue |
 //! | `lease` | registers this server and sends its heartbeats |
 //! | `clock_check` | compares this server's clock with the cluster |
-//! | `old_failures` | retries the rooms that failed before the registry stored pauses |
+//! | `old_failures` | a migration: retries the rooms that failed before the registry stored pauses |
 //! | `sleep_rules` | tells the registry how long the rooms of each type may sleep |
 //! | `room_messages` | passes messages from the cluster to their rooms |
 //! | `room_files` | exports and imports a room |
@@ -131,7 +131,6 @@ use crate::room::{
         lost_rooms::LostRooms,
         registry_permits::RegistryPermits,
         restore_queue::RestoreQueue,
-        rollout::Rollout,
         script_types::ScriptTypes,
         seat_releases::{ReleaseWriter, SeatReleases},
         seated::Sessions,
@@ -215,7 +214,6 @@ impl DistributedRoomManager {
             admissions: Arc::new(tokio::sync::Semaphore::new(ADMISSIONS_MAX)),
             failed_admissions: FailedAdmissions::default(),
             work: ServerWork::default(),
-            rollout: Rollout::default(),
             health: Health::default(),
             tally: RoomTally::default(),
             values: Arc::default(),

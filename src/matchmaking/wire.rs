@@ -150,9 +150,8 @@ pub(super) struct MatchReport {
     /// Whether the match's fill timeout is still pending.
     #[serde(default)]
     pub(super) is_filling: bool,
-    /// The room's epoch on the reporting server. Older servers send none.
-    #[serde(default)]
-    pub(super) epoch: Option<Epoch>,
+    /// The room's epoch on the reporting server.
+    pub(super) epoch: Epoch,
 }
 
 /// Describes a match. Stored in the room's metadata, so that any later owner of the queue can backfill the match.
@@ -234,7 +233,7 @@ mod tests {
     #[test]
     fn message_is_decoded_even_if_one_item_is_invalid() {
         let id = |name: &str| json!({ "player_id": name, "entered_us": 5 });
-        // An invalid ticket that a gateway of an older release would forward.
+        // An invalid ticket that a faulty gateway could forward.
         let odd = json!({
             "id": id("eve"), "waited_ms": 0, "is_repeated": false, "skill": 0, "round_trips": { "/": 1 }, "attributes": {}
         });

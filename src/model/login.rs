@@ -23,7 +23,7 @@ pub enum Login {
     User(Value),
     /// The player joined without logging in.
     Anonymous,
-    /// The status is unknown, for example because the gateway or the snapshot is from an older release.
+    /// The status is unknown, for example because the snapshot is from an older release.
     Unknown,
 }
 

@@ -5,12 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     model::{Metadata, encoding::server_keys::PARTNER},
     platform::segments,
-    room::faults::crash_markers::table::StreamVersion,
-    util::words::CopyFormat,
 };
-
-/// The version of the streams between partners.
-const VERSION: u32 = 5;
 
 /// Describes a server's endpoint for partner streams.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,13 +13,10 @@ const VERSION: u32 = 5;
 pub struct Attribute {
     /// The QUIC address (`host:port`) that partners connect to.
     pub(crate) address: String,
-    /// The newest stream version that the server supports.
-    version: u32,
     /// Identifies the machine that the server runs on.
     pub(super) machine: String,
     /// Whether the server sets a small TCP segment size when it connects as a witness. The watched server uses the size
-    /// to detect proxies. `false` on older releases and on systems other than Linux.
-    #[serde(default)]
+    /// to detect proxies. `false` on systems other than Linux.
     pub(super) marks_tcp: bool,
 }
 
@@ -33,26 +25,8 @@ impl Attribute {
     pub fn publish(address: &str, machine: Option<String>, metadata: &Metadata) -> Metadata {
         let host = || address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
         let machine = machine.unwrap_or_else(host);
-        let own = Self { address: address.to_owned(), version: VERSION, machine, marks_tcp: segments::CAN_LIMIT };
+        let own = Self { address: address.to_owned(), machine, marks_tcp: segments::CAN_LIMIT };
         metadata.with(PARTNER, Some(serde_json::json!(own)))
-    }
-
-    /// Returns the newest stream of crash markers that the server understands.
-    pub(super) fn crash_markers(&self) -> Option<StreamVersion> {
-        match self.version {
-            ..2 => None,
-            2 => Some(StreamVersion::Plain),
-            3.. => Some(StreamVersion::WithAborts),
-        }
-    }
-
-    /// Returns the newest format in which the server keeps and hands out copies.
-    pub(super) fn copy_format(&self) -> CopyFormat {
-        match self.version {
-            ..4 => CopyFormat::Json,
-            4 => CopyFormat::Words,
-            5.. => CopyFormat::QuotingWords,
-        }
     }
 
     /// Reads the attribute from a server's metadata. Returns `None` if the server cannot be a partner.

@@ -55,7 +55,6 @@ impl Partners {
     }
 }
 
-/// An earlier release ends the stream without an answer.
 async fn runs_without(partner: &Partner, own: &ServerEpoch) -> Result<bool, QuicError> {
     let (mut send, mut receive) = partner.open(Kind::CutOff).await?;
     stream::write(&mut send, own).await?;

@@ -25,10 +25,10 @@ impl Partners {
         let _in_order = self.inner.reading.lock().await;
         let servers = self.inner.manager.adapter().server_list(Freshness::Current).await?;
         let members = servers.iter().filter_map(Member::of).collect();
-        let older = servers.iter().filter(|server| Attribute::of(&server.metadata).is_none());
-        let older = older.map(ServerRegistration::server_epoch).collect();
+        let loners = servers.iter().filter(|server| Attribute::of(&server.metadata).is_none());
+        let loners = loners.map(ServerRegistration::server_epoch).collect();
         let mut roster = self.inner.roster.lock();
-        roster.update_older(older, Instant::now());
+        roster.update_loners(loners, Instant::now());
         roster.update(members, Instant::now());
         self.choose(roster.own_partners());
         Ok(servers.len())

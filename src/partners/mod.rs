@@ -57,8 +57,7 @@ use crate::{
     manager::DistributedRoomManager,
     model::ServerRegistration,
     quic::{Endpoint, Hello, Peer, StreamHandler},
-    room::faults::crash_markers::table::StreamVersion,
-    util::{boxed::boxed, task::spawn, words::CopyFormat},
+    util::{boxed::boxed, task::spawn},
 };
 
 /// This server's side of all partnerships. Cheap to clone.
@@ -141,18 +140,11 @@ impl Partners {
         let copies = &self.inner.copies;
         let served = match kind {
             Kind::Witness => self.witness(&from, &mut send, &mut receive).await,
-            Kind::CrashMarkers => self.keep_crash_markers(&from, StreamVersion::Plain, &mut send, &mut receive).await,
-            Kind::CrashMarkersWithAborts => {
-                self.keep_crash_markers(&from, StreamVersion::WithAborts, &mut send, &mut receive).await
-            }
+            Kind::CrashMarkers => self.keep_crash_markers(&from, &mut send, &mut receive).await,
             Kind::Ping => stream::write(&mut send, &()).await,
             Kind::CutOff => self.answer_cut_off(&mut send, &mut receive).await,
             Kind::Copies => copies.keep(&mut send, &mut receive).await,
-            Kind::Fetch => copies.hand_out(CopyFormat::Json, from.node_id, &mut send, &mut receive).await,
-            Kind::FetchWithWords => copies.hand_out(CopyFormat::Words, from.node_id, &mut send, &mut receive).await,
-            Kind::FetchWithQuotingWords => {
-                copies.hand_out(CopyFormat::QuotingWords, from.node_id, &mut send, &mut receive).await
-            }
+            Kind::Fetch => copies.hand_out(from.node_id, &mut send, &mut receive).await,
         };
         if let Err(error) = served {
             tracing::debug!(server = %from.server_id, ?kind, %error, "the stream of a partner was lost");

@@ -28,16 +28,16 @@ pub(super) struct Roster {
     online: Vec<Member>,
     /// Servers that are no longer online but did not unregister, each with the time when it left or expired.
     left: Vec<(Member, Instant)>,
-    /// Online servers that cannot be partners, such as those on an older release.
-    older: Vec<ServerEpoch>,
-    older_left_at: Option<Instant>,
+    /// Online servers that cannot be partners, because they have no relay.
+    loners: Vec<ServerEpoch>,
+    loner_left_at: Option<Instant>,
 }
 
 impl Roster {
     /// Creates a roster that lists this server itself as recently dead. The server may have just restarted after a
     /// crash. In that case, the server's own partners hold the copies of the rooms that it lost.
     pub(super) fn new(own: Member, now: Instant) -> Self {
-        Self { left: vec![(own.clone(), now)], own, online: Vec::new(), older: Vec::new(), older_left_at: None }
+        Self { left: vec![(own.clone(), now)], own, online: Vec::new(), loners: Vec::new(), loner_left_at: None }
     }
 
     /// Replaces the list of online servers, and records which have left.
@@ -53,16 +53,16 @@ impl Roster {
     }
 
     /// Replaces the list of online servers that cannot be partners.
-    pub(super) fn update_older(&mut self, older: Vec<ServerEpoch>, now: Instant) {
-        if self.older.iter().any(|server| !older.contains(server)) {
-            self.older_left_at = Some(now);
+    pub(super) fn update_loners(&mut self, loners: Vec<ServerEpoch>, now: Instant) {
+        if self.loners.iter().any(|server| !loners.contains(server)) {
+            self.loner_left_at = Some(now);
         }
-        self.older = older;
+        self.loners = loners;
     }
 
     /// Returns the last time that a server without partner support left the list of online servers.
-    pub(super) fn older_server_left_at(&self) -> Option<Instant> {
-        self.older_left_at
+    pub(super) fn loner_left_at(&self) -> Option<Instant> {
+        self.loner_left_at
     }
 
     /// Records that a server went offline without unregistering.
@@ -143,12 +143,12 @@ mod tests {
     }
 
     #[test]
-    fn roster_records_the_exit_or_restart_time_of_an_older_server() {
+    fn roster_records_the_exit_or_restart_time_of_a_loner() {
         let (mut roster, now) = settled(&fleet(3));
-        let older = |epoch| vec![ServerEpoch { server_id: "older".parse().unwrap(), epoch: Epoch(epoch) }];
-        let left = [(older(1), 1), (older(1), 2), (older(2), 3), (Vec::new(), 4)].map(|(online, minute)| {
-            roster.update_older(online, now + ASKED_FOR * minute);
-            roster.older_server_left_at()
+        let loner = |epoch| vec![ServerEpoch { server_id: "loner".parse().unwrap(), epoch: Epoch(epoch) }];
+        let left = [(loner(1), 1), (loner(1), 2), (loner(2), 3), (Vec::new(), 4)].map(|(online, minute)| {
+            roster.update_loners(online, now + ASKED_FOR * minute);
+            roster.loner_left_at()
         });
         assert_eq!(left, [None, None, Some(now + ASKED_FOR * 3), Some(now + ASKED_FOR * 4)]);
     }

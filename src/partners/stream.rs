@@ -17,32 +17,16 @@ pub enum Kind {
     CutOff = 1001,
     /// Carries the copies of all rooms of a server to its standby.
     Copies = 1010,
-    /// Asks a standby for copies as JSON.
-    Fetch = 1011,
+    /// Asks a standby for copies.
+    Fetch = 1013,
     /// Asks the receiver to act as the sender's witness.
     Witness = 1100,
-    /// Asks the receiver to keep the sender's crash markers.
-    CrashMarkers = 1101,
     /// Asks the receiver to keep the sender's crash markers, with a notice if the sender aborts.
-    CrashMarkersWithAborts = 1102,
-    /// Asks a standby for copies in the form that it has, but for those of scripts as JSON.
-    FetchWithWords = 1012,
-    /// Asks a standby for copies in the form that it has.
-    FetchWithQuotingWords = 1013,
+    CrashMarkers = 1102,
 }
 
 impl Kind {
-    const ALL: &[Self] = &[
-        Self::Ping,
-        Self::CutOff,
-        Self::Copies,
-        Self::Fetch,
-        Self::FetchWithWords,
-        Self::FetchWithQuotingWords,
-        Self::Witness,
-        Self::CrashMarkers,
-        Self::CrashMarkersWithAborts,
-    ];
+    const ALL: &[Self] = &[Self::Ping, Self::CutOff, Self::Copies, Self::Fetch, Self::Witness, Self::CrashMarkers];
 
     pub(crate) fn from_number(number: u32) -> Option<Self> {
         Self::ALL.iter().copied().find(|kind| kind.number() == number)

@@ -96,8 +96,8 @@ impl Default for RaftTiming {
 /// Thresholds for Raft snapshots, and the size limit of room snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotLimits {
-    /// Log growth in bytes that triggers a Raft snapshot: 64 KiB to 16 GiB. Default 128 MiB. At most
-    /// 32 MiB of it apply here. If the last snapshot is larger, its size is the threshold instead.
+    /// Log growth in bytes that triggers a Raft snapshot: 64 KiB to 16 GiB. Default 128 MiB. At most 32 MiB of it apply
+    /// here. If the last snapshot is larger, its size is the threshold instead.
     pub log_bytes: u64,
     /// The number of log entries kept behind a Raft snapshot for lagging nodes: 0 to 10 million. Default 100,000. Fewer
     /// are kept if their size exceeds `log_bytes`, or 16 MiB while no node lags, or if they are an hour old.

@@ -32,7 +32,7 @@ use crate::{
     partners::{self, Partners},
     platform::machine_name,
     quic::{ClusterSecurity, Endpoint, EndpointError, Identity, LinkLimits, Peer},
-    room::{Attempt, Connection, Entered, JoinError, JoinOutcome, Redirect, Setback},
+    room::{Attempt, Connection, Entered, JoinOutcome, Redirect, Setback},
     util::task::{boxed, spawn},
 };
 
@@ -112,12 +112,6 @@ impl RelayHost {
 
     pub(crate) fn server_epoch(&self) -> ServerEpoch {
         ServerEpoch { server_id: self.server_id.clone(), epoch: self.epoch }
-    }
-
-    /// Whether this host lets a player keep its seat when rejoining its current room. Older releases remove the player
-    /// first.
-    pub(crate) fn rejoins(&self) -> bool {
-        self.attribute.rejoins
     }
 
     /// Returns the newest frame version that both servers support.
@@ -201,7 +195,7 @@ impl Relay {
     pub(crate) fn publish(&self, metadata: &Metadata) -> Metadata {
         let address = self.inner.address.lock().clone();
         let public = self.inner.public;
-        let own = serde_json::json!(Attribute { address: address.clone(), version: VERSION, public, rejoins: true });
+        let own = serde_json::json!(Attribute { address: address.clone(), version: VERSION, public });
         partners::Attribute::publish(&address, machine_name(), metadata).with(RELAY, Some(own))
     }
 
@@ -236,10 +230,6 @@ impl Relay {
         call: Option<String>,
         connection: &Connection,
     ) -> Attempt {
-        if host.version() < 2 && matches!(entry, Entry::Watch { .. }) {
-            let problem = format!("server {} lets nobody watch yet: try again after its update", host.server_id);
-            return Err(JoinError::NotFound(problem).into());
-        }
         let session = self.add_player(host, &redirect.room_id, connection);
         match session.enter(entry, call).await.transpose()? {
             Some(JoinOutcome::Joined(joined)) => Ok(Entered::Seated(joined, Arc::new(session))),
@@ -440,7 +430,7 @@ mod tests {
     }
 
     fn host_at(address: String) -> RelayHost {
-        let attribute = Attribute { address, version: VERSION, public: false, rejoins: true };
+        let attribute = Attribute { address, version: VERSION, public: false };
         RelayHost { server_id: ServerId::random(), epoch: Epoch(0), attribute }
     }
 

@@ -14,10 +14,10 @@ use crate::{
 };
 
 /// The newest frame version that this server supports. Each server publishes its version, and a stream uses the lower
-/// version of its two ends. Version 2 added `ReadsCompact`, `Watch` and [`JoinError::Refused`]; version 3 added
-/// `EnterAs`; version 4 added `Disconnected`; version 5 added `ReadsListShifts`; version 6 added `Ping` and `Pong`;
-/// version 7 added `HasReadAll`, `Arrive`, `Send` and `HandledSends`.
+/// version of its two ends. Version 7 added `HasReadAll`, `Arrive`, `Send` and `HandledSends`.
 pub(super) const VERSION: u32 = 7;
+/// The version of 0.1.11.
+pub(super) const VERSION_MIN: u32 = 6;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -26,8 +26,6 @@ pub(super) struct Attribute {
     pub(super) version: u32,
     /// Whether the server has a public address configured for redirects.
     pub(super) public: bool,
-    #[serde(default)]
-    pub(super) rejoins: bool,
 }
 
 /// The first frame of a stream.
@@ -76,8 +74,7 @@ impl Entry {
 /// A frame from a gateway to a room's server.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum ToHost {
-    /// A player asks to enter a room. `call` is the id of the client's request, as JSON text; it is `None` if the
-    /// gateway is reconnecting the player automatically.
+    /// No longer sent. It keeps the positions of the others.
     Enter { player: u32, entry: Entry, call: Option<String> },
     /// A player's message to its room, as JSON text.
     Say { player: u32, number: u64, message: Bytes },
@@ -85,13 +82,14 @@ pub(super) enum ToHost {
     Leave { player: u32 },
     /// The player has disconnected or switched to another session.
     Gone { player: u32 },
-    /// The player's client reads the compact form of a room's state. Sent right after `Enter`.
+    /// The player's client reads the compact form of a room's state. Follows its request to enter.
     ReadsCompact { player: u32 },
-    /// A player requests entry as with `Enter`, and the frame also carries the player's login.
+    /// A player asks to enter a room. `call` is the id of the client's request, as JSON text; it is `None` if the
+    /// gateway is reconnecting the player automatically.
     EnterAs { player: u32, entry: Entry, call: Option<String>, login: KeptLogin },
     /// Why the player's connection has closed. Sent right before `Gone`.
     Disconnected { player: u32, cause: DisconnectCause },
-    /// The player's client has asked for patches with shifted lists. Sent right after `Enter`.
+    /// The player's client has asked for patches with shifted lists. Follows its request to enter.
     ReadsListShifts { player: u32 },
     /// The player has answered a `Ping`.
     Pong { player: u32 },

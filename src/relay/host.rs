@@ -15,7 +15,7 @@ use tokio::sync::{Notify, SetOnce};
 use tokio_util::task::TaskTracker;
 
 use super::{
-    frame::{Entry, Opening, ToGateway, ToHost, VERSION},
+    frame::{Entry, Opening, ToGateway, ToHost, VERSION, VERSION_MIN},
     gateway_queue::{GatewayQueue, PlayerQueue},
 };
 use crate::{
@@ -98,20 +98,16 @@ struct RemotePlayer {
 
 impl RemotePlayers<'_> {
     async fn receive(&self, version: u32, stream: &mut RecvStream) -> Result<(), QuicError> {
-        if !(1..=VERSION).contains(&version) {
-            let problem = format!("frames of version {version}, this server reads up to {VERSION}");
+        if !(VERSION_MIN..=VERSION).contains(&version) {
+            let problem = format!("frames of version {version}, this server reads {VERSION_MIN} to {VERSION}");
             return Err(QuicError::Malformed(problem));
         }
         while let Some(frame) = read_message(stream).await? {
             match frame {
-                ToHost::Enter { player, entry, call } => {
-                    self.let_in(player, entry, call, (KeptLogin::Unknown, None), version);
-                }
-                ToHost::EnterAs { player, entry, call, login } => {
-                    self.let_in(player, entry, call, (login, None), version);
-                }
+                ToHost::Enter { .. } => return Err(QuicError::Malformed("an entry without a login".to_owned())),
+                ToHost::EnterAs { player, entry, call, login } => self.let_in(player, entry, call, login, None),
                 ToHost::Arrive { player, entry, call, login, arrival } => {
-                    self.let_in(player, entry, call, (login, Some(arrival)), version);
+                    self.let_in(player, entry, call, login, Some(arrival));
                 }
                 // Blocking the whole stream on a full mailbox is fine: all players on the stream are in the same room.
                 ToHost::Say { player, number, message } => self.say(player, number, &message, None).await,
@@ -160,15 +156,8 @@ impl RemotePlayers<'_> {
         self.present.lock().get(&player).cloned()
     }
 
-    /// Spawns the task that joins a player and runs its session. `version` is the stream's frame version.
-    fn let_in(
-        &self,
-        player: u32,
-        entry: Entry,
-        call: Option<String>,
-        (login, arrival): (KeptLogin, Option<Arrival>),
-        version: u32,
-    ) {
+    /// Spawns the task that joins a player and runs its session.
+    fn let_in(&self, player: u32, entry: Entry, call: Option<String>, login: KeptLogin, arrival: Option<Arrival>) {
         let queue = Arc::new(PlayerQueue {
             queue: Arc::clone(&self.queue),
             gateway: self.gateway.clone(),
@@ -180,9 +169,7 @@ impl RemotePlayers<'_> {
         connection.set_login(login);
         // A gateway that enters without a call brings back the client that had the seat.
         connection.set_arrival(arrival.unwrap_or(Arrival { remembers: call.is_none(), ..Arrival::default() }));
-        if version >= 6 {
-            connection.set_pinger(Arc::<PlayerQueue>::downgrade(&queue));
-        }
+        connection.set_pinger(Arc::<PlayerQueue>::downgrade(&queue));
         let (session, room_id, wants_to_leave) = Default::default();
         let remote = Arc::new(RemotePlayer { connection, queue, session, room_id, wants_to_leave });
         {
@@ -207,9 +194,6 @@ impl RemotePlayers<'_> {
                     remote.play(session.as_ref()).await
                 }
                 Ok(Entered::Redirected(redirect)) => ToGateway::Elsewhere { player, redirect },
-                Err(JoinError::Refused { reason, .. }) if version < 2 => {
-                    ToGateway::Refused { player, error: JoinError::Invalid(reason) }
-                }
                 Err(error) => ToGateway::Refused { player, error },
             };
             queue.add(last);

@@ -36,15 +36,16 @@ impl RelayedSession {
         let (reply, answer) = oneshot::channel();
         *self.player.reply.lock() = Some(reply);
         let connection = &self.player.connection;
-        self.stream.send(match self.version {
-            ..3 => ToHost::Enter { player, entry, call },
-            3..7 => ToHost::EnterAs { player, entry, call, login: connection.login() },
-            _ => ToHost::Arrive { player, entry, call, login: connection.login(), arrival: connection.arrival() },
+        let login = connection.login();
+        self.stream.send(if self.version >= 7 {
+            ToHost::Arrive { player, entry, call, login, arrival: connection.arrival() }
+        } else {
+            ToHost::EnterAs { player, entry, call, login }
         });
-        if self.version > 1 && connection.reads_compact() {
+        if connection.reads_compact() {
             self.stream.send(ToHost::ReadsCompact { player });
         }
-        if self.version > 4 && connection.reads_list_shifts() {
+        if connection.reads_list_shifts() {
             self.stream.send(ToHost::ReadsListShifts { player });
         }
         tokio::select! {
@@ -116,7 +117,7 @@ impl Session for RelayedSession {
 
 impl Drop for RelayedSession {
     fn drop(&mut self) {
-        if let Some(cause) = self.player.connection.close_cause().filter(|_| self.version >= 4) {
+        if let Some(cause) = self.player.connection.close_cause() {
             self.stream.send(ToHost::Disconnected { player: self.number, cause });
         }
         let awaits_proof = self.version >= 7 && self.player.was_sent_left.load(Ordering::Acquire);

@@ -27,7 +27,7 @@ pub enum DisconnectCause {
     GatewayLost,
     /// The player has not reconnected since the room was restored.
     RoomRestored,
-    /// A gateway of an older release, or your own code, has closed the connection.
+    /// Your own code has closed the connection.
     Unknown,
 }
 

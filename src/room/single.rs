@@ -3,10 +3,9 @@
 //! A single room's id is its name, so the registry refuses a second one. Servers list their single rooms among their
 //! room types, so any server can find a single room without defining it.
 
-use super::shared::rollout;
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, Creator, DistributedAdapter, Freshness},
-    model::{NewRoom, RoomId, RoomKind, RoomRegistration, RoomType, RoomTypeSpec, ServerRegistration, ServerStatus},
+    model::{NewRoom, RoomId, RoomRegistration, RoomType, RoomTypeSpec, ServerRegistration, ServerStatus},
     registry::Rejection,
 };
 
@@ -38,7 +37,6 @@ pub(crate) async fn register(
     room_type: &RoomType,
     creator: Creator,
 ) -> AdapterResult<RoomRegistration> {
-    check_rollout(room_type, servers)?;
     for (server, spec) in candidates(servers, room_type) {
         let room = NewRoom { room_id: Some(name.clone()), ..NewRoom::new(room_type.clone(), spec.clone()) };
         match adapter.register_room_for(creator, &server.server_epoch(), room).await {
@@ -62,12 +60,4 @@ pub(crate) fn candidates<'s>(
     let mut able: Vec<_> = online.filter_map(|server| Some((server, server.room_types.get(room_type)?))).collect();
     able.sort_by_key(|(server, _)| server.load_rank());
     able
-}
-
-/// Fails for a type of named rooms while a server runs a release without them.
-pub(super) fn check_rollout(room_type: &RoomType, servers: &[ServerRegistration]) -> AdapterResult<()> {
-    if room_type.kind() == RoomKind::Named && !rollout::is_complete(servers) {
-        return Err(AdapterError::Unavailable("named rooms are created only once all servers are updated".to_owned()));
-    }
-    Ok(())
 }

@@ -36,8 +36,7 @@ pub(in crate::gateway) async fn room_info(
     Ok(Some(RoomInfo { player_count, players, ..RoomInfo::from(record) }))
 }
 
-/// Reads the room's record to find out why a join was rejected. The join error cannot supply the reason, because the
-/// error may come from a server on an older release.
+/// Reads the room's record to find out why a join was rejected. The join error has no field for the reason.
 pub(super) async fn refusal_reason(manager: &DistributedRoomManager, room_id: &RoomId, watches: bool) -> RefusalReason {
     match read(manager, room_id, Consistency::Linearizable).await {
         Ok(Some(record)) if record.is_locked && !watches => RefusalReason::Locked,

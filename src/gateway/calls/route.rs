@@ -260,10 +260,6 @@ impl PlayerGateway for Route<'_> {
         Box::pin(async move {
             let Caller { shared, follows_redirects, player_id, .. } = &*self.caller;
             let redirect = shared.manager.redirect_to_owner(room_id).await?;
-            let owner = shared.manager.adapter().server_record(redirect.server_id.as_ref()?).await.ok()??;
-            if RelayHost::of(&owner).is_some_and(|host| !host.rejoins()) {
-                return None;
-            }
             // Redirect a legacy client only if it already has a seat in the room. A legacy client may follow a redirect
             // using only the room type, and so end up in the wrong room.
             let is_useful = *follows_redirects

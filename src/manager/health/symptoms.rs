@@ -91,7 +91,7 @@ pub(super) fn of_servers(servers: &[ServerRegistration]) -> Option<HealthFinding
     (!full.is_empty()).then(|| HealthFinding::new(ProblemKind::NoCapacity, message))
 }
 
-/// Finds the overloaded servers. They do not report this themselves, since older releases would fail their check.
+/// Finds the overloaded servers.
 pub(super) fn of_loads(servers: &[ServerRegistration]) -> impl Iterator<Item = HealthFinding> {
     servers.iter().filter(|server| server.is_overloaded()).map(|server| HealthFinding {
         servers: vec![server.server_id.clone()],

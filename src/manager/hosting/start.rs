@@ -1,7 +1,6 @@
 //! Waits until a room on any server has started.
 //!
-//! Only the owner knows why `on_create` has refused, so the caller asks it. The registry's record decides only for
-//! an owner of an earlier release, which may never answer.
+//! Only the owner knows why `on_create` has refused, so the caller asks it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,15 +15,12 @@ use crate::{
         JoinError, RequestError, RoomError,
         peers::{PeerMessage, StartQuestion},
         requests::{Outcome, RemoteAnswer},
-        shared::rollout::answers_starts,
     },
     util::backoff::Backoff,
 };
 
 /// A little longer than `on_create` may take.
 const START_MAX: Duration = Duration::from_secs(35);
-/// How long the answer of an earlier release is awaited although the record shows a live room.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
 const REPEAT: Backoff = Backoff { first: Duration::from_millis(250), max: Duration::from_secs(1) };
 
 /// How far a room must have come.
@@ -53,10 +49,7 @@ impl Hosting {
         let mut is_gone = false;
         let mut round = 0;
         while began.elapsed() < START_MAX {
-            if record.state == RoomState::Live
-                && (milestone == Milestone::Created
-                    || (began.elapsed() > ANSWER_MAX && self.has_older_owner(&record).await))
-            {
+            if record.state == RoomState::Live && milestone == Milestone::Created {
                 return Ok(());
             }
             let needs_save = milestone == Milestone::Saved && record.snapshot_version.is_none();
@@ -78,11 +71,6 @@ impl Hosting {
             round += 1;
         }
         Err(JoinError::Unavailable(format!("room {room_id} has not started: try again")))
-    }
-
-    async fn has_older_owner(&self, record: &RoomRegistration) -> bool {
-        let Some(owner) = &record.server_id else { return false };
-        matches!(self.local.adapter.server(owner).await, Ok(Some(server)) if !answers_starts(&server))
     }
 
     async fn ask_owner(self: &Arc<Self>, record: &RoomRegistration, question: StartQuestion) {

@@ -16,7 +16,7 @@ use crate::{
     adapter::{AdapterResult, Consistency, InternalRegistry},
     model::{Metadata, RoomId, RoomQuery, RoomType, ServerId, ServerRegistration},
     registry::RoomSurvey,
-    room::{peers::PeerMessage, shared::rollout::shares_at_start},
+    room::peers::PeerMessage,
 };
 
 const ABSENT_WAIT: Duration = Duration::from_secs(5);
@@ -135,10 +135,9 @@ impl Hosting {
     }
 }
 
-/// False once a server that has started is lost again, and beside an earlier release, which would not answer.
+/// False once a server that has started is lost again.
 fn is_cluster_starting(started: &BTreeSet<ServerId>, online: &[ServerRegistration]) -> bool {
-    let still_online = online.iter().filter(|server| started.contains(&server.server_id)).count();
-    still_online == started.len() && online.iter().all(shares_at_start)
+    online.iter().filter(|server| started.contains(&server.server_id)).count() == started.len()
 }
 
 /// Divides the rooms that need a server of these types among the members that may be one.

@@ -1,6 +1,6 @@
 //! Writes this server's load to its record, and lowers the capacity there to the rooms that fit into its memory.
 //!
-//! Takeovers, drains and older releases then respect the memory by themselves. A server at rest writes nothing.
+//! Takeovers and drains then respect the memory by themselves. A server at rest writes nothing.
 
 use std::{sync::Arc, time::Duration};
 

@@ -117,7 +117,7 @@ impl Watched {
         let label = self.label.clone();
         let server_address = server_address.to_owned();
         let former = core.former_players();
-        let epoch = Some(self.room.epoch());
+        let epoch = self.room.epoch();
         let report = MatchReport { room_id, server_address, label, seats, free_seats, former, is_filling, epoch };
         Some(Update::Running(Box::new(self.reported.insert(report).clone())))
     }

@@ -6,10 +6,9 @@ use crate::model::{RoomId, RoomRegistration, RoomType};
 
 /// Type suffix of private rooms. Players cannot request such a type, so they can join these rooms only by id.
 const PRIVATE: &str = "$private";
-/// Type suffix of single rooms. It ends in `$private`, so that older releases neither list these rooms nor let players
-/// join them by type.
+/// Type suffix of single rooms. It ends in `$private`, because they are neither listed nor joined by type.
 const SINGLE: &str = "$single$private";
-/// Type suffix of named rooms, which older releases treat as single rooms.
+/// Type suffix of named rooms.
 pub(in crate::model) const NAMED: &str = "$named$single$private";
 /// Id prefix of the room that runs a queue.
 const QUEUE: &str = "$queue:";

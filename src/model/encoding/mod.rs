@@ -13,16 +13,16 @@
 //! | the command to sleep | `UpdateRoom` with the sleep note in its metadata | `sleep` |
 //! | a room is waking | a sleep note, and a failure with one attempt and no reason | `sleep` |
 //! | a client presents its reservation | an odd address hash | `address_hash` |
-//! | a server's release, features, load and addresses | keys of its metadata | `server_keys` |
+//! | a server's release, load and addresses | keys of its metadata | `server_keys` |
 //! | a snapshot has timers, or needs its script's notes | `readableBy` is `u32::MAX` | `game::saved` |
 //! | the logins of a snapshot | an extra field of its JSON | `adapter::decode_with_logins` |
 //! | a player is banned | a lock | `manager::operators` |
-//! | a Redis client is newer than format 5 | a timestamp that ends in `.0` | `servers.lua` |
 //!
-//! Each of the last four is written and read by that one module only.
+//! Each of the last three is written and read by that one module only.
 
 pub(crate) mod address_hash;
 pub(super) mod kind;
+pub(crate) mod last_release;
 pub(crate) mod match_seat;
 pub(crate) mod server_keys;
 pub(crate) mod sleep;

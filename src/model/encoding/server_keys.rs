@@ -4,17 +4,15 @@ use crate::model::Metadata;
 
 /// The game's release.
 pub(crate) const RELEASE: &str = "release";
-/// Announces support for timers, named rooms and sleep. The value grows with later features.
-pub(crate) const FEATURES: &str = "$features";
 /// Marks the server's free capacity as reserved for ownerless rooms.
 pub(crate) const RESERVED: &str = "$reserved";
 /// The server's CPU and memory, as a `ServerLoad`.
 pub(crate) const LOAD: &str = "$load";
 /// The checksums of its executable and its scripts, as a `GameCode`.
 pub(crate) const CODE: &str = "$code";
-/// The relay endpoint. Older releases do not set it.
+/// The relay endpoint.
 pub(crate) const RELAY: &str = "relay";
-/// The endpoint for partner streams. Older releases do not set it, so they never receive such streams.
+/// The endpoint for partner streams.
 pub(crate) const PARTNER: &str = "partner";
 /// Marks the server's address as public. Servers with a relay state this under [`RELAY`] instead.
 pub(crate) const PUBLIC_ADDRESS: &str = "publicAddress";

@@ -14,7 +14,7 @@ use crate::{
     partners::{Kind, Partner, Partners, roster::ASKED_FOR, stream},
     quic::{QuicError, read_frame},
     registry::limits::SNAPSHOT_BYTES_MAX,
-    util::{log_limit::log_limited, words::CopyFormat},
+    util::log_limit::log_limited,
 };
 
 /// Interval between fetch attempts. The retry loop counts attempts instead of measuring elapsed time. Otherwise, a
@@ -49,17 +49,12 @@ impl Partners {
 
     async fn keep_asking(&self, holder: &Partner, wanted: &Wanted, found: &mut Vec<Found>) -> Result<(), QuicError> {
         let attempts_max = if holder.peer().failed_dials() < FAILED_DIALS { ATTEMPTS_MAX } else { LAST_ATTEMPTS_MAX };
-        let kind = match holder.attribute().copy_format() {
-            CopyFormat::Json => Kind::Fetch,
-            CopyFormat::Words => Kind::FetchWithWords,
-            CopyFormat::QuotingWords => Kind::FetchWithQuotingWords,
-        };
         let mut failed_attempts = 0;
         loop {
             let next_attempt = Instant::now() + ATTEMPT;
             let before = found.len();
             // The dial continues in the background after this timeout.
-            let asked = match timeout_at(next_attempt, holder.open(kind)).await {
+            let asked = match timeout_at(next_attempt, holder.open(Kind::Fetch)).await {
                 Ok(Ok((send, receive))) => ask(send, receive, wanted, found).await,
                 Ok(Err(error)) => Err(error),
                 Err(_) => Err(late(holder)),

@@ -9,8 +9,8 @@ use super::{
 };
 use crate::{
     model::RoomId,
-    room::{SnapshotId, copy_as_json, copy_for},
-    util::words::{CopyFormat, is_record},
+    room::{SnapshotId, copy_as_json},
+    util::words::is_record,
 };
 
 /// About what sending a delta takes besides its own bytes.
@@ -29,9 +29,8 @@ pub(super) struct Change {
     pub(super) follows: Vec<SnapshotId>,
     pub(super) old: Bytes,
     pub(super) new: Bytes,
-    /// The standby has got the old copy as JSON if it is in a newer format than this, and gets the new one so.
-    pub(super) format: CopyFormat,
-    pub(super) comparisons: Comparisons,
+    /// `None` if the room has fallen back to JSON. The standby then has the old copy as JSON, and gets the new one so.
+    pub(super) comparisons: Option<Comparisons>,
 }
 
 pub(super) struct Encoded {
@@ -49,22 +48,20 @@ pub(super) struct Comparisons {
 
 impl Batch {
     pub(super) fn rooms_in_words(&self) -> Vec<RoomId> {
-        let in_words =
-            self.copies.iter().filter(|(_, copy)| is_record(&copy.new) && CopyFormat::of(&copy.new) <= copy.format);
+        let in_words = self.copies.iter().filter(|(_, copy)| is_record(&copy.new) && copy.comparisons.is_some());
         in_words.map(|(room_id, _)| room_id.clone()).collect()
     }
 
     pub(super) fn encode(self) -> Encoded {
         let mut updates = self.ended;
         let mut compared = Vec::new();
-        for (room_id, Change { serial, follows, old, new, format, mut comparisons }) in self.copies {
-            let mut old = copy_for(format, old);
-            let new = copy_for(format, new);
+        for (room_id, Change { serial, follows, old, new, comparisons }) in self.copies {
+            let [mut old, new] = [old, new].map(|copy| if comparisons.is_some() { copy } else { copy_as_json(&copy) });
             if is_record(&old) != is_record(&new) {
                 old.clear();
             }
             let put = |delta: Vec<u8>| Put { serial, follows, is_first: old.is_empty(), delta: delta.into() };
-            let update = if is_record(&new) {
+            let update = if let Some(mut comparisons) = comparisons.filter(|_| is_record(&new)) {
                 let delta = word_delta::between(&old, &new);
                 let is_due = !old.is_empty() && comparisons.is_due(delta.len(), new.len());
                 let falls_back = is_due && is_cheaper_as_json(&old, &new, delta.len());

@@ -64,13 +64,13 @@ impl Partners {
         let own = self.inner.copies.store.lock().take(wanted, process, offered_at);
         let own = own.into_iter().map(|(offer, content)| Found { offer, offered_at, content });
         let others = join_all(holders.iter().map(|holder| self.copies_of(holder, wanted))).await;
-        // After an owner gives up a room, a server on an older roomraft version may run the room. Older versions do not
+        // After an owner gives up a room, a server without partners may run the room. Such a server does not
         // invalidate standby copies, so the copy would be stale. Therefore ignore a copy if such a server went offline
         // after the owner gave up the room.
-        let older_left_at = self.inner.roster.lock().older_server_left_at();
+        let loner_left_at = self.inner.roster.lock().loner_left_at();
         let is_valid = |copy: &Found| {
             let age = Duration::from_millis(copy.offer.released_ms);
-            older_left_at.is_none_or(|time| copy.offered_at.checked_duration_since(time) >= Some(age))
+            loner_left_at.is_none_or(|time| copy.offered_at.checked_duration_since(time) >= Some(age))
         };
         let mut newest: Vec<Option<Found>> = wanted.iter().map(|_| None).collect();
         for copy in others.into_iter().flatten().chain(own).filter(is_valid) {

@@ -4,8 +4,8 @@
 //! Kind::Copies   the owner: Updates, Updates, …        the standby: a Receipt for each
 //! Kind::Fetch    the new owner: Wanted                 the standby: Offers, then the content of each in a frame
 //! ```
-//! The other fetches have the frames of `Kind::Fetch`. The new owner closes its stream once it has the copies or no
-//! longer needs them. Only then does the standby delete them.
+//! The new owner closes its stream once it has the copies or no longer needs them. Only then does the standby delete
+//! them.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ pub(super) enum Update {
     Withdraw,
     /// No more updates follow, so the copy may expire.
     Release,
-    /// A new copy in words, with a `word_delta`. Only for a standby whose attribute says that it knows them.
+    /// A new copy in words, with a `word_delta`.
     PutWords(Put),
 }
 

@@ -11,8 +11,7 @@ use crate::{
     model::NodeId,
     partners::{Partners, roster::ASKED_FOR, stream},
     quic::{QuicError, write_frame},
-    room::{Standby, copy_for},
-    util::words::CopyFormat,
+    room::Standby,
 };
 
 /// Interval for updating metrics and expiring copies.
@@ -38,10 +37,9 @@ impl Copies {
         ended
     }
 
-    /// Serves a fetch from the new owner `taker`, which reads `format` and may retry if the connection is lost.
+    /// Serves a fetch from the new owner `taker`, which may retry if the connection is lost.
     pub(in crate::partners) async fn hand_out(
         &self,
-        format: CopyFormat,
         taker: NodeId,
         send: &mut SendStream,
         receive: &mut RecvStream,
@@ -51,7 +49,7 @@ impl Copies {
         let (offers, contents): (Vec<_>, Vec<_>) = reserved.into_iter().unzip();
         stream::write(send, &offers).await?;
         for content in contents {
-            write_frame(send, copy_for(format, content)).await?;
+            write_frame(send, content).await?;
         }
         stream::read::<()>(receive).await?;
         self.store.lock().delete_reserved(&wanted, taker);

@@ -54,7 +54,6 @@ use super::{Partner, Partners};
 use crate::{
     model::{RoomEpoch, RoomId},
     room::{NewCopy, SnapshotId, Standby, copy_as_json},
-    util::words::CopyFormat,
 };
 
 /// Memory limit for the copies of other servers' rooms. Those in words can take a quarter of it more.
@@ -131,8 +130,8 @@ impl Standby for Copies {
         self.moments.lock().next(room_id, rooms, period, earliest)
     }
 
-    fn format_for(&self, room: &RoomEpoch) -> CopyFormat {
-        self.outbox.lock().format_for(room)
+    fn takes_words(&self, room: &RoomEpoch) -> bool {
+        self.outbox.lock().takes_words(room)
     }
 
     fn put(&self, room: &RoomEpoch, copy: NewCopy) -> bool {

@@ -60,7 +60,6 @@ impl Copies {
         // Give priority to relayed players' traffic on the same connection. Ignore an error: if the stream is already
         // lost, the first write fails too.
         let _ = send.set_priority(-1);
-        self.outbox.lock().standby_format = standby.attribute().copy_format();
         tokio::try_join!(self.write_updates(&mut send), self.read_receipts(standby, &mut receive)).map(drop)
     }
 

@@ -54,7 +54,7 @@ struct Troubled {
 impl StreamHandler for Troubled {
     async fn handle(&self, from: Hello, mut send: SendStream, mut receive: RecvStream) {
         let Some(kind) = stream::read(&mut receive).await.ok().flatten().and_then(Kind::from_number) else { return };
-        if kind == Kind::FetchWithQuotingWords && self.requests.fetch_add(1, Ordering::Relaxed) == 0 {
+        if kind == Kind::Fetch && self.requests.fetch_add(1, Ordering::Relaxed) == 0 {
             match self.trouble {
                 Trouble::Delay => sleep(LONG).await,
                 Trouble::Stall => std::thread::sleep(LONG),

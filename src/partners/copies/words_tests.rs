@@ -3,13 +3,13 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use proptest::{collection::vec, prop_assert, prop_assert_eq, proptest, sample::select};
+use proptest::{collection::vec, prop_assert, prop_assert_eq, proptest};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use serde::Serialize;
 use tokio::time::Instant;
 
 use super::{
-    frame::{Receipt, Update},
+    frame::Receipt,
     outbox::{Outbox, REFUSED_RETRY},
     store::{Source, Store},
 };
@@ -19,10 +19,7 @@ use crate::{
     room::{JsonFallback, NewCopy, SnapshotId, copy_as_json},
     util::{
         sink::{Container, Sink},
-        words::{
-            CopyFormat::{self, Json, QuotingWords, Words},
-            Writer, is_record,
-        },
+        words::{Writer, is_record},
     },
 };
 
@@ -40,10 +37,9 @@ struct Link {
 }
 
 impl Link {
-    fn new(format: CopyFormat, bytes_max: usize) -> Self {
-        let mut outbox = Outbox::default();
+    fn new(bytes_max: usize) -> Self {
+        let outbox = Outbox::default();
         let mut store = Store::new(bytes_max);
-        outbox.standby_format = format;
         let room = RoomEpoch { room_id: "room".parse().unwrap(), epoch: Epoch(1) };
         let source = store.new_source();
         Self { room, writer: Writer::default(), outbox, store, source, receipts: VecDeque::new(), sent_bytes: 0 }
@@ -77,12 +73,10 @@ impl Link {
 
     fn send(&mut self) {
         let Some(encoded) = self.outbox.next_batch(Instant::now()).map(super::batch::Batch::encode) else { return };
-        let has_words = encoded.updates.iter().any(|(_, update)| matches!(update, Update::PutWords(_)));
-        assert!(self.outbox.standby_format > Json || !has_words);
         self.outbox.note(encoded.compared);
         self.sent_bytes += codec::encode(&encoded.updates).unwrap().len();
         let refused = self.store.apply(self.source, encoded.updates, Instant::now());
-        assert!(!refused.is_empty() || CopyFormat::of(self.kept().unwrap()) <= self.outbox.standby_format);
+        assert!(!refused.is_empty() || self.kept().is_some());
         self.receipts.push_back(refused);
     }
 
@@ -107,23 +101,23 @@ impl Link {
 
 #[test]
 fn words_that_a_standby_refuses_go_as_json_at_once_and_until_the_next_epoch() {
-    let mut link = Link::new(Words, 5000);
+    let mut link = Link::new(5000);
     let mut last = Bytes::new();
     for tile in [10, 11] {
         last = link.put(&vec![tile; 1000], true);
         link.send();
     }
     assert_eq!(JsonFallback::counted_in(|| assert!(!link.settle())), [r#"{reason="refused"} 1"#]);
-    assert_eq!(link.outbox.format_for(&link.room), Json);
+    assert!(!link.outbox.takes_words(&link.room));
     assert_eq!(link.kept(), Some(&last));
     link.room.epoch = Epoch(2);
-    assert_eq!(link.outbox.format_for(&link.room), Words);
+    assert!(link.outbox.takes_words(&link.room));
 }
 
 #[test]
 fn words_of_an_idle_room_displace_no_copy_that_fits_beside_their_json() {
     for in_words in [false, true] {
-        let mut link = Link::new(Words, 10_000);
+        let mut link = Link::new(10_000);
         link.put(&vec![10; 1000], in_words);
         link.settle();
         assert_eq!(is_record(link.kept().unwrap()), in_words);
@@ -136,19 +130,18 @@ fn words_of_an_idle_room_displace_no_copy_that_fits_beside_their_json() {
 proptest! {
     #[test]
     fn standby_keeps_only_states_that_the_room_had_and_gets_the_last_one(
-        steps in vec((0..12, 1..400_usize, select(&[Json, Words, Words, QuotingWords, QuotingWords])), 1..60),
+        steps in vec((0..12, 1..400_usize, 0..5), 1..60),
     ) {
         // The longest lists fit in neither form, and the medium ones only as JSON.
-        let mut link = Link::new(Words, 1800);
+        let mut link = Link::new(1800);
         let mut states = Vec::new();
         let mut list = Vec::new();
-        for (step, number, format) in steps {
+        for (step, number, form) in steps {
             match step {
                 0..4 => {
                     list.resize(number, 1000);
                     list[number / 7] += number;
-                    let is_quoted = format == QuotingWords;
-                    states.push(if is_quoted { link.put_quoted(&list) } else { link.put(&list, format == Words) });
+                    states.push(if form > 2 { link.put_quoted(&list) } else { link.put(&list, form > 0) });
                 }
                 4..8 => link.send(),
                 8 => drop(link.confirm()),
@@ -158,7 +151,6 @@ proptest! {
                     link.receipts.clear();
                     link.outbox.restart(Instant::now());
                     link.source = link.store.new_source();
-                    link.outbox.standby_format = format;
                 }
             }
             prop_assert!(link.kept().is_none_or(|kept| states.contains(&copy_as_json(kept))));
@@ -185,10 +177,10 @@ fn thing(random: &mut StdRng) -> Thing {
     Thing { id: random.random(), place: random.random(), speed: random.random(), name }
 }
 
-/// Returns the bytes of many changes, in percent of those to an older standby, and whether they still go in words.
+/// Returns the bytes of many changes, in percent of those as JSON, and whether they still go in words.
 fn traffic<T: Serialize + Clone>(first: &T, change: impl Fn(&mut T, &mut StdRng)) -> (usize, bool) {
-    let [words, json] = [Words, Json].map(|format| {
-        let mut link = Link::new(format, usize::MAX);
+    let [words, json] = [true, false].map(|in_words| {
+        let mut link = Link::new(usize::MAX);
         let mut state = first.clone();
         let mut random = StdRng::seed_from_u64(1);
         for number in 0..50 {
@@ -196,7 +188,7 @@ fn traffic<T: Serialize + Clone>(first: &T, change: impl Fn(&mut T, &mut StdRng)
                 link.sent_bytes = 0;
             }
             change(&mut state, &mut random);
-            let last = link.put(&state, link.outbox.format_for(&link.room) == Words);
+            let last = link.put(&state, in_words && link.outbox.takes_words(&link.room));
             link.settle();
             assert_eq!(link.kept().map(copy_as_json), Some(last));
         }

@@ -14,11 +14,7 @@ use crate::{
     adapter::InternalRegistry,
     partners::{Kind, Partner, Partners, stream},
     quic::{Hello, QuicError},
-    room::faults::crash_markers::{
-        CrashMarkers, PartnerSocket,
-        reports::report,
-        table::{MarkerTable, StreamVersion},
-    },
+    room::faults::crash_markers::{CrashMarkers, PartnerSocket, reports::report, table::MarkerTable},
     util::backoff::Backoff,
 };
 
@@ -58,14 +54,12 @@ impl Partners {
         // Choose the partners now: a restarted server claims rooms at once. After an error, the next read chooses them.
         let _ = self.read_servers().await;
         loop {
-            let mut partners = chosen.borrow_and_update().clone();
-            partners.sort_by_key(|partner| partner.attribute().crash_markers() != Some(StreamVersion::WithAborts));
+            let partners = chosen.borrow_and_update().clone();
             for partner in &partners {
-                let Some(version) = partner.attribute().crash_markers() else { continue };
                 let outcome = tokio::select! {
                     biased;
                     () = partner.dismissed() => continue,
-                    outcome = self.send_to(partner, version, port) => outcome,
+                    outcome = self.send_to(partner, port) => outcome,
                 };
                 let partner = &partner.server().server_id;
                 match outcome {
@@ -85,17 +79,8 @@ impl Partners {
     }
 
     /// Sends markers until the connection ends. Returns how long it lasted, or why it could not be opened.
-    async fn send_to(
-        &self,
-        partner: &Partner,
-        version: StreamVersion,
-        port: &OpenPort,
-    ) -> Result<Result<Duration, String>, QuicError> {
-        let kind = match version {
-            StreamVersion::Plain => Kind::CrashMarkers,
-            StreamVersion::WithAborts => Kind::CrashMarkersWithAborts,
-        };
-        let (mut send, mut receive) = partner.open(kind).await?;
+    async fn send_to(&self, partner: &Partner, port: &OpenPort) -> Result<Result<Duration, String>, QuicError> {
+        let (mut send, mut receive) = partner.open(Kind::CrashMarkers).await?;
         let (nonce, connection) = port.port.issue();
         stream::write(&mut send, &(port.address.clone(), nonce)).await?;
         let mut refusal = pin!(stream::expect::<String>(&mut receive));
@@ -107,7 +92,7 @@ impl Partners {
         let markers = self.inner.manager.crash_markers();
         let began = Instant::now();
         let stream = connection.0.duplicate().ok();
-        let socket = connection.0.writer().ok().map(|writer| PartnerSocket { writer, stream, version });
+        let socket = connection.0.writer().ok().map(|writer| PartnerSocket { writer, stream });
         let _sending = Sending::start(markers, socket);
         let fell_behind = async {
             while markers.is_sending() {
@@ -127,7 +112,6 @@ impl Partners {
     pub(in crate::partners) async fn keep_crash_markers(
         &self,
         from: &Hello,
-        version: StreamVersion,
         send: &mut SendStream,
         receive: &mut RecvStream,
     ) -> Result<(), QuicError> {
@@ -143,7 +127,7 @@ impl Partners {
             tokio::select! {
                 biased;
                 received = connection.0.receive_available() => match received {
-                    Ok(bytes) => table.receive(version, &bytes),
+                    Ok(bytes) => table.receive(&bytes),
                     Err(error) => {
                         was_closed = matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset);
                         break;

@@ -211,7 +211,7 @@ impl Watched {
                     let witnesses = count.borrow().watching;
                     warn!(
                         witnesses,
-                        "fast failover needs two other servers of this release: failover waits for the lease"
+                        "fast failover needs two other servers with a relay: failover waits for the lease"
                     );
                 }
             }

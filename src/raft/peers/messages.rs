@@ -120,7 +120,7 @@ pub enum ApplicationRequest {
     /// Request a read index for a linearizable read. Answered by `ReadIndex`.
     ReadIndex,
     /// Renew a server's lease. The leader confirms its leadership and responds with `Lease`. It responds with a single
-    /// reply in `Replies` instead if the registration has ended or if some member is too old to support `Lease`.
+    /// reply in `Replies` instead if the registration has ended.
     Heartbeat(ServerEpoch),
     /// Deliver these encoded messages to the receiving node's subscribers. Answered by `Done`.
     Publish(Vec<Vec<u8>>),

@@ -37,15 +37,14 @@ pub(super) struct History {
 pub(super) enum Entry {
     Open(Option<ReturnAddress>),
     Answered(Outcome),
-    /// The request's answer was evicted. Only found in snapshots from older servers, which do not write `used`.
+    /// The request's answer was evicted. Only found in old snapshots, which lack `used`.
     Forgotten,
 }
 
 /// The form in which a [`History`] is stored in a snapshot.
 #[derive(Serialize, Deserialize)]
 struct Saved<'a> {
-    /// Any id below this value may have been handled, even if it is not in `ids`. Written for older servers, which do
-    /// not read `used`.
+    /// Any id below this value may have been handled, even if it is not in `ids`. Only read if `used` is omitted.
     floor: u64,
     ids: Cow<'a, BTreeMap<u64, Entry>>,
     /// Retention time, in seconds.

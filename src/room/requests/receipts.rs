@@ -44,7 +44,7 @@ pub(crate) struct Receipts {
 struct Owed {
     last_id: u64,
     has_repetitions: bool,
-    /// Whether the target asked for a receipt. Older servers would log a receipt as a malformed request.
+    /// Whether the target asked for a receipt.
     is_wanted: bool,
     /// The version of the newest snapshot that may still list a request to this target as unanswered.
     version: u64,

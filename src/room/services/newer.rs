@@ -15,7 +15,6 @@ use crate::{
     room::{
         peers::{Attempted, PeerMessage, RemoteAttempt},
         requests::Outcome,
-        shared::rollout::answers_starts,
     },
     util::task::spawn,
 };
@@ -51,8 +50,7 @@ impl Caller {
     async fn newer_servers(&self, service: &Service) -> Vec<ServerId> {
         let mut servers = self.adapter.server_list(Freshness::Cached).await.unwrap_or_default().to_vec();
         let is_newer = |server: &ServerRegistration| server.metadata.release() > service.release;
-        // Earlier versions of this crate do not know the message.
-        servers.retain(|server| server.status != ServerStatus::Offline && is_newer(server) && answers_starts(server));
+        servers.retain(|server| server.status != ServerStatus::Offline && is_newer(server));
         servers.sort_by_cached_key(|server| (Reverse(server.metadata.release()), rand::random::<u32>()));
         servers.into_iter().map(|server| server.server_id).collect()
     }

@@ -7,7 +7,7 @@
 //! | how many rooms fit into the memory | `memory`, `memory_estimate` |
 //! | where players are, and which seats they have left | `seated`, `seat_releases` |
 //! | copies, and states that could not be stored | `standby`, `json_fallback`, `lost_rooms` |
-//! | what other servers support, and which have just left | `rollout`, `departures` |
+//! | which other servers have just left | `departures` |
 //! | logs and problems | `tally`, `disconnect_log`, `failed_admissions`, `health_finding` |
 //! | the game's shared values, and `dev` mode | `shared_values`, `dev_mode` |
 
@@ -26,7 +26,6 @@ mod outages;
 pub(super) mod priority_semaphore;
 pub(crate) mod registry_permits;
 pub(crate) mod restore_queue;
-pub(crate) mod rollout;
 pub(crate) mod script_types;
 pub(crate) mod seat_releases;
 pub(crate) mod seated;
@@ -46,8 +45,8 @@ use tokio::sync::SemaphorePermit;
 
 use self::{
     dev_mode::DevMode, last_saves::LastSaves, lease_deadline::LeaseDeadline, registry_permits::RegistryPermits,
-    restore_queue::RestoreQueue, rollout::Rollout, seat_releases::SeatReleases, seated::Sessions,
-    shared_values::SharedValues, standby::Standby, tally::RoomTally, tick_slots::TickSlots,
+    restore_queue::RestoreQueue, seat_releases::SeatReleases, seated::Sessions, shared_values::SharedValues,
+    standby::Standby, tally::RoomTally, tick_slots::TickSlots,
 };
 use super::{
     faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
@@ -101,7 +100,6 @@ pub(crate) struct Shared {
     pub(crate) admissions: Arc<tokio::sync::Semaphore>,
     pub(crate) failed_admissions: failed_admissions::FailedAdmissions,
     pub(crate) work: ServerWork,
-    pub(crate) rollout: Rollout,
     pub(crate) health: Health,
     pub(crate) tally: RoomTally,
     pub(crate) values: Arc<SharedValues>,

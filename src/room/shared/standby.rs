@@ -15,10 +15,7 @@ use crate::{
     model::{KeptLogin, PlayerSnapshot, RoomEpoch, RoomId, SavedLogins},
     registry::limits::SNAPSHOT_BYTES_MAX,
     room::Player,
-    util::{
-        json_nesting::cut_after,
-        words::{self, CopyFormat},
-    },
+    util::{json_nesting::cut_after, words},
 };
 
 /// Sends copies of local rooms to the standby, and fetches the copies of rooms that this server takes over.
@@ -28,8 +25,8 @@ pub(crate) trait Standby: fmt::Debug + Send + Sync {
     fn exists(&self) -> bool;
     /// Returns when to send a room's next copy. Times are aligned across rooms, so that their copies are sent together.
     fn next_moment(&self, room_id: &RoomId, period: Duration, earliest: Instant) -> Instant;
-    /// The newest format that the room's next copy may have.
-    fn format_for(&self, room: &RoomEpoch) -> CopyFormat;
+    /// Whether the room's next copy may be in words.
+    fn takes_words(&self, room: &RoomEpoch) -> bool;
     /// Replaces a room's copy. Returns `false` if the new copy equals the previous one.
     fn put(&self, room: &RoomEpoch, copy: NewCopy) -> bool;
     /// Deletes a room's copy from the standby.
@@ -65,7 +62,7 @@ impl SnapshotId {
     }
 }
 
-/// A player's entry in a standby copy. Older releases ignore the login field.
+/// A player's entry in a standby copy.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct CopiedPlayer {
     #[serde(flatten)]
@@ -91,11 +88,6 @@ pub(crate) fn copy_as_json(copy: &Bytes) -> Bytes {
     } else {
         copy.clone()
     }
-}
-
-/// Returns a copy as it is if a server that reads `format` can read it, and otherwise as JSON.
-pub(crate) fn copy_for(format: CopyFormat, copy: Bytes) -> Bytes {
-    if CopyFormat::of(&copy) <= format { copy } else { copy_as_json(&copy) }
 }
 
 /// Splits a copy's JSON into its content and its players' logins. Unreadable logins count as unknown.

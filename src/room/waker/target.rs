@@ -77,9 +77,6 @@ impl Target {
 
     /// Fails if none of the servers could run the room, even with a free place.
     pub(super) fn check_servers(&self, servers: &[ServerRegistration]) -> AdapterResult<()> {
-        if let Self::Missing(_, room_type) = self {
-            single::check_rollout(room_type, servers)?;
-        }
         if servers.iter().any(|server| self.suits(server)) { Ok(()) } else { Err(self.refusal()) }
     }
 

@@ -6,9 +6,8 @@
 //! head     a tag (6 bits), the number of the field's name (10 bits), a payload (16 bits)
 //! ```
 //! A value is a head and the words that its tag calls for. All are little-endian. Servers of different releases exchange
-//! records, so a change of the layout needs a new [`CopyFormat`], and a new version in `partners::attribute`.
+//! records, so a change of the layout needs a new mark, and a field in `partners::attribute` that announces it.
 
-mod format;
 mod names;
 #[allow(dead_code, reason = "only for scripts, which some builds lack")]
 pub(crate) mod quoting;
@@ -17,7 +16,6 @@ mod replay;
 mod tests;
 mod writer;
 
-pub(crate) use format::CopyFormat;
 pub(crate) use replay::to_json;
 pub(crate) use writer::Writer;
 
@@ -64,7 +62,12 @@ mod tag {
 
 /// Tells a record from JSON.
 pub(crate) fn is_record(bytes: &[u8]) -> bool {
-    CopyFormat::of(bytes) != CopyFormat::Json
+    bytes.starts_with(&MARK) || is_quoting(bytes)
+}
+
+/// Whether a record has a quoted value, which is how a script's state is recorded.
+pub(crate) fn is_quoting(record: &[u8]) -> bool {
+    record.starts_with(&QUOTING_MARK)
 }
 
 /// The size of the smallest JSON that this record may replace.

@@ -36,13 +36,10 @@ impl RoomActor {
             return;
         }
         self.empty.retry_sleep_at(Instant::now() + LINGER);
+        if !self.is_at_rest() || self.is_still_unused().await.unwrap_or(true) {
+            return;
+        }
         let shared = Arc::clone(&self.shared);
-        if !self.is_at_rest() || !shared.rollout.is_complete(&*shared.adapter).await {
-            return;
-        }
-        if self.is_still_unused().await.unwrap_or(true) {
-            return;
-        }
         shared.seat_releases.flush().await;
         let permit = shared.registry_permits.ending().await;
         let room_id = self.core().room_id.clone();

@@ -14,8 +14,6 @@ use crate::{
 
 /// Maximum interval between reads of the wall clock, which may be adjusted.
 const CLOCK_CHECK_MAX: Duration = Duration::from_mins(1);
-/// Interval for checking whether all servers run a release that supports game timers. No timer fires until they do.
-const ROLLOUT_PAUSE: Duration = Duration::from_secs(1);
 
 impl RoomActor {
     /// Schedules the game's timers. Overdue timers fire before any input is handled, so that a player cannot make a
@@ -30,11 +28,6 @@ impl RoomActor {
     }
 
     pub(in crate::room::actor) async fn fire_game_timer(&mut self) {
-        if !self.shared.rollout.is_complete(&*self.shared.adapter).await {
-            self.timers.game = Some(Instant::now() + ROLLOUT_PAUSE);
-            self.timers.overdue = 0;
-            return;
-        }
         self.timers.overdue = self.timers.overdue.saturating_sub(1);
         if let Some((name, data)) = self.context.take_due_timer() {
             self.copy_soon();

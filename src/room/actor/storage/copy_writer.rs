@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::{
     room::{RoomError, shared::json_fallback::JsonFallback},
-    util::words::{CopyFormat, Writer, json_bytes_min},
+    util::words::{Writer, is_quoting, json_bytes_min},
 };
 
 /// A smaller copy is cheap in any form, and says little about the state that the room will have.
@@ -39,7 +39,7 @@ struct Words {
 
 #[derive(Default)]
 struct Sample {
-    format: CopyFormat,
+    is_quoting: bool,
     json_bytes: usize,
     record_bytes: usize,
     copies_since: usize,
@@ -68,7 +68,7 @@ impl CopyWriter {
         if let Some((words, record)) = self.words.as_mut().zip(record.as_mut())
             && let Some(json_bytes) = words.sample.estimate(record.len())
         {
-            let factor = if words.sample.format == CopyFormat::Words { WORDS_COST_FACTOR } else { 1 };
+            let factor = if words.sample.is_quoting { 1 } else { WORDS_COST_FACTOR };
             self.note(json_bytes, began.elapsed() * factor);
             return Ok(std::mem::take(record));
         }
@@ -85,11 +85,6 @@ impl CopyWriter {
                 Ok(json)
             }
         }
-    }
-
-    /// The format that the room's words need. Only its first sample shows that, which an older standby gets as JSON.
-    pub(super) fn words_format(&self) -> CopyFormat {
-        self.words.as_ref().map_or(CopyFormat::Words, |words| words.sample.format)
     }
 
     /// The size of the last copy as JSON.
@@ -124,7 +119,7 @@ impl Words {
             return Err(JsonFallback::LargerCopy);
         }
         self.sample =
-            Sample { format: CopyFormat::of(&record), json_bytes, record_bytes: record.len(), copies_since: 0 };
+            Sample { is_quoting: is_quoting(&record), json_bytes, record_bytes: record.len(), copies_since: 0 };
         Ok(record)
     }
 }

@@ -32,10 +32,7 @@ use crate::{
             standby::{CopiedPlayer, copy_as_json, read_copy},
         },
     },
-    util::{
-        log_limit::log_limited,
-        words::{self, CopyFormat},
-    },
+    util::{log_limit::log_limited, words},
 };
 
 /// How long a room that was restored from a standby's copy must run before it sends a copy or is saved. If the copied
@@ -90,8 +87,8 @@ impl Copying {
         self.pace.restored(context.hooks_begun);
     }
 
-    /// Writes a copy, in words only if its reader knows their format. Returns `None` if the state cannot be copied.
-    fn write(&mut self, room: &dyn RoomHooks, context: &RoomContext, format: CopyFormat) -> Option<Bytes> {
+    /// Writes a copy. Returns `None` if the state cannot be copied.
+    fn write(&mut self, room: &dyn RoomHooks, context: &RoomContext, may_use_words: bool) -> Option<Bytes> {
         let began = thread_cpu_time();
         let players = CopiedPlayer::all(&self.core.players());
         let was_joined = self.core.was_joined();
@@ -108,11 +105,7 @@ impl Copying {
             list.add(&players)?;
             list.add(&was_joined)
         };
-        let written = if format >= self.writer.words_format() {
-            self.writer.cheaper_form(json, words)
-        } else {
-            self.writer.json(json)
-        };
+        let written = if may_use_words { self.writer.cheaper_form(json, words) } else { self.writer.json(json) };
         // On a busy machine, the elapsed time alone would make a small state look costly.
         let cost = self.writer.cost().min(thread_cpu_time().saturating_sub(began));
         self.pace.copied(Instant::now(), context.hooks_begun, cost, self.writer.json_bytes());
@@ -172,7 +165,7 @@ impl RoomActor {
         let Some(standby) = copying.standby.clone() else { return };
         let room = copying.core.room_epoch();
         let began = Instant::now();
-        let content = self.take_copy(standby.format_for(&room)).await;
+        let content = self.take_copy(standby.takes_words(&room)).await;
         let Some(copying) = &mut self.copying else { return };
         copying.not_before = began + copying.writer.cost() * PAUSE_FACTOR;
         if let Some(content) = content {
@@ -198,15 +191,15 @@ impl RoomActor {
     /// serialization panics.
     pub(in crate::room::actor) async fn copy_before_hook(&mut self) {
         if let Some(_permit) = self.wait_for_permit_and_lease("save").await {
-            self.take_copy(CopyFormat::QuotingWords).await;
+            self.take_copy(true).await;
         }
     }
 
     /// Writes a copy, and keeps it.
-    async fn take_copy(&mut self, format: CopyFormat) -> Option<Bytes> {
+    async fn take_copy(&mut self, may_use_words: bool) -> Option<Bytes> {
         let copying = self.copying.as_mut()?;
         // Measure inside the guard, whose handover between threads is no cost of the copy.
-        let write = || copying.write(&*self.room, &self.context, format);
+        let write = || copying.write(&*self.room, &self.context, may_use_words);
         match guard_call(HookOf(self.handle.room_type(), "save"), write) {
             Ok(content) => content.inspect(|content| self.context.saves.keep_copy(content.clone())),
             Err(panic) => {

@@ -245,8 +245,7 @@ mod tests {
         let markers = CrashMarkers::new(&MemoryAdapter::default());
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let writer = Box::new(TcpStream::connect(listener.local_addr().unwrap()).unwrap());
-        let version = StreamVersion::WithAborts;
-        markers.send_to(Some(PartnerSocket { writer, stream: None, version }));
+        markers.send_to(Some(PartnerSocket { writer, stream: None }));
         let marker = markers.add(RoomEpoch { room_id: "a".parse().unwrap(), epoch: Epoch(1) }, false).await.unwrap();
         let reference = MarkerRef::default();
         reference.set(&marker);
@@ -255,7 +254,7 @@ mod tests {
         let mut table = MarkerTable::default();
         let mut bytes = Vec::new();
         listener.accept().unwrap().0.read_to_end(&mut bytes).unwrap();
-        table.receive(version, &bytes);
+        table.receive(&bytes);
         assert!(!bytes.is_empty() && table.evidence().is_empty());
     }
 }

@@ -7,7 +7,7 @@ use std::{
     path::PathBuf,
 };
 
-use super::table::{self, State, StreamVersion};
+use super::table::{self, State};
 use crate::platform::{
     aborts::AbortNotice,
     files::{private_file, write_at},
@@ -22,7 +22,6 @@ pub(crate) struct PartnerSocket {
     pub(crate) writer: Box<dyn Write + Send>,
     /// The same connection, for the abort notice; `None` in a simulation.
     pub(crate) stream: Option<TcpStream>,
-    pub(crate) version: StreamVersion,
 }
 
 #[derive(Default)]
@@ -50,8 +49,8 @@ impl Sinks {
     /// Call this before the connection is closed. Otherwise the partner could report the markers that are open now, if
     /// this process is slow to answer or stops soon.
     pub(super) fn clear_partner(&mut self, slots: usize) {
-        if let Some((partner, _)) = &self.partner {
-            (0..slots).for_each(|index| partner.version.push_update(&mut self.unsent, index, &[State::Unused as u8]));
+        if self.partner.is_some() {
+            (0..slots).for_each(|index| table::push_update(&mut self.unsent, index, &[State::Unused as u8]));
             self.flush();
         }
     }
@@ -61,9 +60,8 @@ impl Sinks {
         self.partner = None;
         self.unsent = Vec::new();
         let Some(mut partner) = partner else { return };
-        slots.for_each(|(index, content)| partner.version.push_update(&mut self.unsent, index, &content));
-        let gets_notice = self.detects_aborts && partner.version == StreamVersion::WithAborts;
-        let notice = partner.stream.take().filter(|_| gets_notice).and_then(AbortNotice::register);
+        slots.for_each(|(index, content)| table::push_update(&mut self.unsent, index, &content));
+        let notice = partner.stream.take().filter(|_| self.detects_aborts).and_then(AbortNotice::register);
         self.partner = Some((partner, notice));
         self.flush();
     }
@@ -75,8 +73,8 @@ impl Sinks {
         {
             self.give_up_file(&error);
         }
-        if let Some((partner, _)) = &self.partner {
-            partner.version.push_update(&mut self.unsent, index, content);
+        if self.partner.is_some() {
+            table::push_update(&mut self.unsent, index, content);
             self.flush();
         }
     }
@@ -123,7 +121,7 @@ mod tests {
     #[test]
     fn partner_that_reads_nothing_is_given_up() {
         let mut sinks = Sinks::default();
-        let partner = PartnerSocket { writer: Box::new(FullSocket), stream: None, version: StreamVersion::WithAborts };
+        let partner = PartnerSocket { writer: Box::new(FullSocket), stream: None };
         sinks.connect(Some(partner), [(0, vec![1])].into_iter());
         assert!(sinks.flush());
         (0..UNSENT_BYTES_MAX / SLOT_BYTES).for_each(|_| sinks.write(0, &[1; SLOT_BYTES]));

@@ -24,27 +24,6 @@ pub(super) enum State {
     Open = 2,
 }
 
-/// The encoding of a stream of updates.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StreamVersion {
-    /// Indexes are little-endian. For partners of data format 8.
-    Plain,
-    /// Indexes are big-endian, so no update begins like the abort notice.
-    WithAborts,
-}
-
-impl StreamVersion {
-    /// Appends an update to a stream.
-    pub(super) fn push_update(self, stream: &mut Vec<u8>, index: usize, content: &[u8]) {
-        stream.extend(self.reorder(u32::try_from(index).unwrap_or(u32::MAX)).to_le_bytes());
-        push_counted(stream, content);
-    }
-
-    fn reorder(self, index: u32) -> u32 {
-        if self == Self::WithAborts { index.swap_bytes() } else { index }
-    }
-}
-
 /// A copy of a server's markers.
 #[derive(Debug, Default)]
 pub(crate) struct MarkerTable {
@@ -60,15 +39,15 @@ impl MarkerTable {
     }
 
     /// Applies the next bytes of a stream of updates, up to an abort. Skips updates that do not fit the table.
-    pub(crate) fn receive(&mut self, version: StreamVersion, bytes: &[u8]) {
+    pub(crate) fn receive(&mut self, bytes: &[u8]) {
         self.partial.extend_from_slice(bytes);
         let mut rest = self.partial.as_slice();
-        let is_abort = |rest: &[u8]| version == StreamVersion::WithAborts && rest.first() == Some(&ABORT_NOTICE);
+        let is_abort = |rest: &[u8]| rest.first() == Some(&ABORT_NOTICE);
         while !is_abort(rest)
             && let Some((index, tail)) = rest.split_first_chunk()
             && let Some((content, tail)) = split_counted(tail)
         {
-            let index = version.reorder(u32::from_le_bytes(*index)) as usize;
+            let index = u32::from_be_bytes(*index) as usize;
             if index < SLOTS_MAX && content.len() <= SLOT_BYTES {
                 self.slots.resize(self.slots.len().max((index + 1) * SLOT_BYTES), 0);
                 self.slots[index * SLOT_BYTES..][..content.len()].copy_from_slice(content);
@@ -89,6 +68,12 @@ impl MarkerTable {
     }
 }
 
+/// Appends an update to a stream. Its index is big-endian, so that it does not begin like the abort notice.
+pub(super) fn push_update(stream: &mut Vec<u8>, index: usize, content: &[u8]) {
+    stream.extend(u32::try_from(index).unwrap_or(u32::MAX).to_be_bytes());
+    push_counted(stream, content);
+}
+
 /// Encodes a slot, without padding.
 pub(super) fn entry(state: State, run: &RoomEpoch) -> Vec<u8> {
     let mut bytes = vec![state as u8];
@@ -106,7 +91,7 @@ fn parse(slot: &[u8]) -> Option<(RoomEpoch, State)> {
     let (code, rest) = slot.split_first()?;
     let state = match code {
         1 => State::Closed,
-        // Servers of data format 8 write 3 during a room's first polls.
+        // Files of data format 8 have 3 for a room's first polls.
         2 | 3 => State::Open,
         _ => return None,
     };
@@ -136,32 +121,29 @@ mod tests {
         RoomEpoch { room_id: RoomId::new("X".repeat(128)).unwrap(), epoch: Epoch(7) }
     }
 
-    fn evidence(version: StreamVersion, states: &[u8], end: &[u8]) -> Vec<Evidence> {
+    fn evidence(states: &[u8], end: &[u8]) -> Vec<Evidence> {
         let mut stream = Vec::new();
         let mut table = MarkerTable::default();
-        version.push_update(&mut stream, SLOTS_MAX, &entry(State::Open, &run()));
+        push_update(&mut stream, SLOTS_MAX, &entry(State::Open, &run()));
         for (index, state) in (SLOT..).zip(states) {
-            version.push_update(&mut stream, index, &entry(State::Closed, &run()));
-            version.push_update(&mut stream, index, &[*state]);
+            push_update(&mut stream, index, &entry(State::Closed, &run()));
+            push_update(&mut stream, index, &[*state]);
         }
         stream.extend(end);
-        stream.chunks(7).for_each(|bytes| table.receive(version, bytes));
+        stream.chunks(7).for_each(|bytes| table.receive(bytes));
         table.evidence().into_iter().filter(|(found, _)| *found == run()).map(|(_, evidence)| evidence).collect()
     }
 
     #[test]
     fn stream_without_a_notice_shows_no_abort() {
-        for version in [StreamVersion::Plain, StreamVersion::WithAborts] {
-            let expected = [Evidence::Running, Evidence::Running, Evidence::Innocent];
-            assert_eq!(evidence(version, &[1, 0, 2, 3], &[]), expected);
-        }
+        assert_eq!(evidence(&[1, 0, 2, 3], &[]), [Evidence::Running, Evidence::Running, Evidence::Innocent]);
     }
 
     #[test]
     fn marker_that_opens_after_the_abort_is_innocent() {
         let mut end = vec![ABORT_NOTICE];
-        StreamVersion::WithAborts.push_update(&mut end, SLOT, &[State::Open as u8]);
-        assert_eq!(evidence(StreamVersion::WithAborts, &[1, 2], &end), [Evidence::Aborted, Evidence::Innocent]);
+        push_update(&mut end, SLOT, &[State::Open as u8]);
+        assert_eq!(evidence(&[1, 2], &end), [Evidence::Aborted, Evidence::Innocent]);
     }
 
     #[test]
