@@ -21,8 +21,6 @@ use crate::{
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(500);
 /// The type of the room message that carries a [`Batch`].
 pub(super) const BATCH: &str = crate::model::internal_events::TICKETS;
-/// The protocol version. A server on version 0 rejects a whole message if any item in it needs a later version.
-pub(super) const VERSION: u32 = 1;
 /// Size in bytes at which items are split off into a new message. Well below the 1 MiB limit of an event.
 const MESSAGE_BYTES: usize = 128 * 1024;
 
@@ -30,6 +28,7 @@ const MESSAGE_BYTES: usize = 128 * 1024;
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Batch {
     pub(super) server_id: ServerId,
+    /// Only written: see `last_release`.
     #[serde(default)]
     pub(super) version: u32,
     pub(super) session: u64,
@@ -44,7 +43,7 @@ pub(super) enum Update {
     Entered(Box<PlayerTicket>),
     /// The player has disconnected or stopped responding.
     Left(TicketId),
-    /// The player cancelled its ticket, so any seat held for the ticket must be freed. Since protocol version 1.
+    /// The player cancelled its ticket, so any seat held for the ticket must be freed.
     Cancelled(TicketId),
     /// A match on this server is new or has changed.
     Running(Box<MatchReport>),
@@ -70,6 +69,7 @@ pub(super) struct Reply {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Status {
+    /// Only written: see `last_release`.
     #[serde(default)]
     pub(super) version: u32,
     pub(super) key: ResumeKey,
@@ -87,17 +87,10 @@ pub(super) enum Order {
     Restart(TicketId),
     /// Charges a new room to this quota account, even if the matched player has left the queue.
     Charge(u64, RoomId),
-    /// Frees a seat in one of the server's matches, unless its player has joined. Since version 1.
+    /// Frees a seat in one of the server's matches, unless its player has joined.
     Free(RoomId, SeatId),
-    /// How many members of the ticket's party are waiting. Since version 1.
+    /// How many members of the ticket's party are waiting.
     PartyWaits(TicketId, usize),
-}
-
-impl Order {
-    /// The lowest protocol version that supports this variant.
-    pub(super) fn version(&self) -> u32 {
-        u32::from(matches!(self, Self::Free(..) | Self::PartyWaits(..)))
-    }
 }
 
 /// Why a ticket has left the queue without a match.
@@ -119,10 +112,10 @@ pub(super) struct PlayerTicket {
     /// Whether the ticket is resent or resumed. If so, the queue's current or previous owner may already have seen the
     /// ticket.
     pub(super) is_repeated: bool,
-    /// Whether the ticket comes from a resume token. Set only by gateways that support [`Order::Restart`].
+    /// Whether the ticket comes from a resume token.
     #[serde(default)]
     pub(super) is_resumed: bool,
-    /// The quota account to charge for the match. Set only by gateways that support [`Order::Charge`].
+    /// The quota account to charge for the match.
     pub(super) account: Option<u64>,
     pub(super) skill: f64,
     pub(super) region: Option<String>,

@@ -115,14 +115,11 @@ impl Tickets {
 
     /// Cancels a ticket. Reads `matched` under the lock, because a match may arrive concurrently.
     pub(super) fn cancel(&mut self, player_id: &PlayerId, connection: ConnectionId, matched: &OnceLock<TicketId>) {
-        // An owner on protocol version 0 does not support cancellation, and sees an ordinary disconnect instead.
-        if self.status.as_ref().is_some_and(|status| status.version > 0) {
-            let waiting = self.remove_of_connection(player_id, connection);
-            let id = waiting.map(|waiting| waiting.ticket.id).or_else(|| matched.get().cloned());
-            match &mut self.unsent {
-                Some(unsent) => unsent.extend(id.map(Update::Cancelled)),
-                None => self.cancelled.extend(id.filter(|_| matched.get().is_some())),
-            }
+        let waiting = self.remove_of_connection(player_id, connection);
+        let id = waiting.map(|waiting| waiting.ticket.id).or_else(|| matched.get().cloned());
+        match &mut self.unsent {
+            Some(unsent) => unsent.extend(id.map(Update::Cancelled)),
+            None => self.cancelled.extend(id.filter(|_| matched.get().is_some())),
         }
     }
 
@@ -164,7 +161,7 @@ impl Tickets {
             // Send the oldest first: if two tickets conflict, the owner keeps the first.
             let mut oldest_first: Vec<_> = self.waiting.values_mut().filter(|waiting| !waiting.is_silent).collect();
             oldest_first.sort_unstable_by_key(|waiting| waiting.ticket.id.entered_us);
-            let cancelled = self.cancelled.drain(..).filter(|_| status.version > 0).map(Update::Cancelled);
+            let cancelled = self.cancelled.drain(..).map(Update::Cancelled);
             self.unsent = Some(cancelled.chain(oldest_first.into_iter().map(|waiting| waiting.submit(now))).collect());
         }
         let has_new_key = self.status.as_ref().is_none_or(|old| old.key != status.key);

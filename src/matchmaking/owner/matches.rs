@@ -271,8 +271,7 @@ impl Known {
 
     /// After a migration, the old server's last report may arrive after the new server's first.
     fn has_moved_since(&self, report: &MatchReport) -> bool {
-        let epochs = self.report.as_ref().and_then(|known| known.epoch).zip(report.epoch);
-        self.lost_at.is_none() && epochs.is_some_and(|(known, reported)| reported < known)
+        self.lost_at.is_none() && self.report.as_ref().is_some_and(|known| report.epoch < known.epoch)
     }
 
     /// Records joins and leaves. Returns the held seats whose players both joined and left since the last report.

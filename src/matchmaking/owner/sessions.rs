@@ -23,7 +23,6 @@ pub(super) struct Sessions {
 
 struct Session {
     id: u64,
-    version: u32,
     batches: u64,
     replies: u64,
     heard: Instant,
@@ -54,9 +53,8 @@ impl Sessions {
             }
             _ if batch.serial == 0 => {
                 let id = batch.session;
-                let version = batch.version;
                 let orders = Vec::new();
-                let session = Session { id, version, batches: 1, replies: 0, heard: now, owes_reply: true, orders };
+                let session = Session { id, batches: 1, replies: 0, heard: now, owes_reply: true, orders };
                 self.open.insert(batch.server_id.clone(), session);
                 Arrival::First
             }
@@ -67,9 +65,9 @@ impl Sessions {
         }
     }
 
-    /// Queues an [`Order`] for a server. Does nothing if the server has no session or its protocol version is too old.
+    /// Queues an [`Order`] for a server. Does nothing if the server has no session.
     pub(super) fn order(&mut self, server_id: &ServerId, order: Order) {
-        if let Some(session) = self.open.get_mut(server_id).filter(|session| session.version >= order.version()) {
+        if let Some(session) = self.open.get_mut(server_id) {
             session.orders.push(order);
         }
     }

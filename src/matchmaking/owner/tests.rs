@@ -9,7 +9,7 @@ use crate::{
     matchmaking::{
         Party, Queue,
         resume::ResumeKey,
-        wire::{Batch, MatchLabel, MatchReport, Order, PlayerTicket, Refusal, TicketId, Update, VERSION, member_key},
+        wire::{Batch, MatchLabel, MatchReport, Order, PlayerTicket, Refusal, TicketId, Update, member_key},
     },
     model::{Epoch, Metadata, RoomRegistration, RoundTrips, SeatId},
     room::JoinError,
@@ -22,7 +22,6 @@ struct Rig {
     now: Instant,
     serials: BTreeMap<&'static str, u64>,
     refuses_seats: bool,
-    version: u32,
 }
 
 impl Rig {
@@ -30,15 +29,13 @@ impl Rig {
         let queue = Queue::new("arena").teams(2, 1..=2);
         let now = Instant::now();
         let state = State::new(&queue, ResumeKey::random(), is_restored, now);
-        Self { state, queue, now, serials: BTreeMap::new(), refuses_seats: false, version: VERSION }
+        Self { state, queue, now, serials: BTreeMap::new(), refuses_seats: false }
     }
 
     fn send(&mut self, server: &'static str, updates: Vec<Update>) {
         let serial = *self.serials.entry(server).and_modify(|serial| *serial += 1).or_default();
-        self.state.on_batch(
-            Batch { server_id: server.parse().unwrap(), version: self.version, session: 1, serial, updates },
-            self.now,
-        );
+        self.state
+            .on_batch(Batch { server_id: server.parse().unwrap(), version: 1, session: 1, serial, updates }, self.now);
     }
 
     /// Advances time, with heartbeats from all live servers, and returns each [`Order`] that the owner sends.
@@ -115,7 +112,7 @@ fn running(room: &str, seats: &[(&str, SeatId)], free_seats: usize) -> Update {
         free_seats,
         former: Vec::new(),
         is_filling: false,
-        epoch: None,
+        epoch: Epoch(0),
     }))
 }
 
@@ -162,17 +159,15 @@ fn used_ticket_cannot_be_resumed() {
 }
 
 #[test]
-fn server_on_protocol_version_0_gets_only_messages_it_supports() {
-    for (version, expected) in [(0, 0), (VERSION, 3)] {
-        let mut rig = Rig { version, ..Rig::new(false) };
-        let party = Party::new("friends", 2);
-        rig.send("source", vec![entered("ada", Some(&party)), entered("ben", Some(&party)), entered("cy", None)]);
-        let mut orders: Vec<_> = rig.orders().collect();
-        rig.run(1);
-        rig.send("source", vec![Update::Cancelled(id("cy"))]);
-        orders.extend(rig.orders());
-        assert_eq!(orders.len(), expected, "{orders:?}");
-    }
+fn server_is_told_of_waiting_members_and_of_a_cancelled_seat() {
+    let mut rig = Rig::new(false);
+    let party = Party::new("friends", 2);
+    rig.send("source", vec![entered("ada", Some(&party)), entered("ben", Some(&party)), entered("cy", None)]);
+    let mut orders: Vec<_> = rig.orders().collect();
+    rig.run(1);
+    rig.send("source", vec![Update::Cancelled(id("cy"))]);
+    orders.extend(rig.orders());
+    assert_eq!(orders.len(), 3, "{orders:?}");
 }
 
 #[test]
@@ -265,7 +260,7 @@ fn duplicate_seat_is_withdrawn_when_a_match_is_reported_late() {
 fn match_is_still_filled_after_a_late_report_of_its_former_server() {
     let report = |epoch| {
         let Update::Running(report) = running("old", &[("ada", SeatId::in_match(0, None))], 3) else { panic!() };
-        Update::Running(Box::new(MatchReport { epoch: Some(Epoch(epoch)), ..*report }))
+        Update::Running(Box::new(MatchReport { epoch: Epoch(epoch), ..*report }))
     };
     let mut rig = Rig::new(false);
     rig.send("source", vec![report(2)]);

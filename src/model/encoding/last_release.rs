@@ -8,6 +8,10 @@ use serde_json::Value;
 use super::server_keys::{PARTNER, RELAY};
 use crate::model::Metadata;
 
+/// The `version` in the messages of a queue.
+#[cfg(feature = "gateway")]
+pub(crate) const QUEUE_VERSION: u32 = 1;
+
 /// Adds the marks to a server's metadata.
 pub(crate) fn with_marks(metadata: &Metadata) -> Metadata {
     let mut marked = metadata.with("$features", Some(3.into()));
