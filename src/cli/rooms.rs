@@ -35,9 +35,11 @@ pub(super) struct Arguments {
 
 pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let mut answer = arguments.query.with_list(arguments.query.ask(&path(arguments))?, "rooms")?;
-    if let Ok(status) = arguments.query.status() {
-        health::warn_if_stale(&status);
+    let status = arguments.query.status().ok();
+    if let Some(status) = &status {
+        health::warn_if_stale(status);
     }
+    let is_paused = status.is_some_and(|status| status["quorum"] == false);
     if arguments.query.json {
         output::json(&answer);
         return Ok(());
@@ -47,6 +49,8 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
         has_keys |= room["key"].is_string();
         if room["isAsleep"] == true {
             room["state"] = "asleep".into();
+        } else if is_paused && room["state"] == "live" {
+            room["state"] = "paused".into();
         }
     }
     let fields = ["roomId", "roomType", "state", "serverId", "playerCount", "maxPlayers", "isLocked", "epoch", "key"];

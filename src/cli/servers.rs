@@ -13,17 +13,24 @@ pub(super) fn run(query: &Query) -> Result<(), Failure> {
     if query.json {
         output::json(&json!({ "servers": status["servers"] }));
     } else {
-        table(&status["servers"]);
+        table(&status);
     }
     Ok(())
 }
 
 /// Prints a table with one row per server.
-pub(super) fn table(servers: &Value) {
+pub(super) fn table(status: &Value) {
+    let mut servers = status["servers"].clone();
+    // Without a quorum nobody can change the registry, so it still lists dead servers as online.
+    for server in servers.as_array_mut().into_iter().flatten().filter(|_| status["quorum"] == false) {
+        let mut members = status["members"].as_array().into_iter().flatten();
+        let answers = members.any(|member| member["server_id"] == server["serverId"] && member["reachable"] == true);
+        server["status"] = if answers { "paused" } else { "unreachable" }.into();
+    }
     let fields = ["serverId", "status", "address", "port", "roomCount", "capacity", "playerCount"];
-    let header = ["server", "status", "address", "port", "rooms", "capacity", "players", "busy", "memory"];
+    let header = ["server", "status", "address", "port", "rooms", "capacity", "seats", "busy", "memory"];
     let loads = servers.as_array().into_iter().flatten().map(|server| load_cells(&server["metadata"][LOAD]));
-    output::table(&header, output::rows(servers, &fields).zip(loads).map(|(row, load)| [row, load].concat()));
+    output::table(&header, output::rows(&servers, &fields).zip(loads).map(|(row, load)| [row, load].concat()));
 }
 
 fn load_cells(load: &Value) -> Vec<String> {

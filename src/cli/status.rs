@@ -51,7 +51,7 @@ fn print(status: &Value) {
     }
     if registry_error.is_none() {
         output::line("\nservers");
-        servers::table(&status["servers"]);
+        servers::table(status);
     }
     let problems = health::problems(status);
     if !problems.is_empty() {
@@ -60,10 +60,11 @@ fn print(status: &Value) {
 }
 
 fn print_counts(status: &Value) {
-    for count in ["rooms", "players"] {
+    // A player in two rooms counts twice.
+    for (count, name) in [("rooms", "rooms"), ("players", "seats taken")] {
         let total = &status[count]["total"];
         let local = &status[count]["local"];
-        output::line(&format!("{count}: {total} in all, {local} on this server"));
+        output::line(&format!("{name}: {total} in all, {local} on this server"));
     }
     if let Some(bytes) = status["store"]["bytes"].as_u64()
         && let Some(quota) = status["store"]["quota_bytes"].as_u64()
