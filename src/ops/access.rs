@@ -12,10 +12,10 @@ use axum::{
     response::Response,
 };
 
-use super::{OpsState, admin::Caller, failure, hosts, token::authorize};
+use super::{OpsState, admin::Caller, failure, hosts, page, token::authorize};
 
-/// The routes that name no room and no player.
-const OPEN: [&str; 7] = ["/", "/page.js", "/page.css", "/healthz", "/readyz", "/metrics", "/roomraft/openapi.json"];
+/// The routes that name no room and no player, besides the files of the page.
+const OPEN: [&str; 5] = ["/", "/healthz", "/readyz", "/metrics", "/roomraft/openapi.json"];
 /// The beginnings of the headers that proxies and sidecars add.
 const PROXY_HEADERS: [&str; 7] = ["forwarded", "x-forwarded-", "x-real-ip", "via", "x-envoy-", "l5d-", "cf-"];
 
@@ -45,7 +45,8 @@ fn refusal(state: &OpsState, request: &Request) -> Option<(StatusCode, String)> 
     }
     // Each `POST` checks the token itself, and logs a refusal. Under `dev` it does not.
     let checks_itself = request.method() == Method::POST && !state.manager.is_dev();
-    let may_pass = checks_itself || OPEN.contains(&request.uri().path()) || is_from_this_machine(request);
+    let path = request.uri().path();
+    let may_pass = checks_itself || OPEN.contains(&path) || page::is_file(path) || is_from_this_machine(request);
     (!may_pass).then(|| (status, problem.to_owned()))
 }
 

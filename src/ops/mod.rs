@@ -58,10 +58,8 @@ use self::{
 const ANSWER_TIME: Duration = Duration::from_secs(10);
 
 fn router(state: OpsState, journal: Arc<Journal>, history: Arc<History>) -> Router {
-    Router::new()
+    page::files()
         .route("/", get(page::index))
-        .route("/page.js", get(page::script))
-        .route("/page.css", get(page::style))
         .route("/events", get(|| async move { Json(json!({ "events": journal.entries() })) }))
         .route("/history", get(|| async move { Json(history.to_json()) }))
         .route("/healthz", get(|| async { Json(json!({ "healthy": true })) }))

@@ -1,11 +1,13 @@
-//! `GET /`: the operator page. Its three static files fetch all data from this listener.
+//! `GET /`: the operator page. Its static files fetch all data from this listener.
 //!
 //! Clients that do not request HTML get a list of the routes.
 
 use axum::{
+    Router,
     extract::State,
     http::{HeaderMap, header},
     response::{IntoResponse, Response},
+    routing::get,
 };
 
 use super::OpsState;
@@ -13,6 +15,21 @@ use super::OpsState;
 /// Content security policy: allows only same-origin resources and requests, and forbids framing.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+/// The path, type and content of each file that the page loads.
+const FILES: [(&str, &str, &str); 10] = [
+    ("/page/page.css", "text/css; charset=utf-8", include_str!("page/page.css")),
+    ("/page/page.js", SCRIPT, include_str!("page/page.js")),
+    ("/page/activity.js", SCRIPT, include_str!("page/activity.js")),
+    ("/page/cluster.js", SCRIPT, include_str!("page/cluster.js")),
+    ("/page/dom.js", SCRIPT, include_str!("page/dom.js")),
+    ("/page/node.js", SCRIPT, include_str!("page/node.js")),
+    ("/page/orders.js", SCRIPT, include_str!("page/orders.js")),
+    ("/page/room_dialog.js", SCRIPT, include_str!("page/room_dialog.js")),
+    ("/page/rooms.js", SCRIPT, include_str!("page/rooms.js")),
+    ("/page/words.js", SCRIPT, include_str!("page/words.js")),
+];
 
 pub(super) async fn index(State(state): State<OpsState>, headers: HeaderMap) -> Response {
     let accepted = headers.get(header::ACCEPT).and_then(|accepted| accepted.to_str().ok());
@@ -27,12 +44,14 @@ pub(super) async fn index(State(state): State<OpsState>, headers: HeaderMap) -> 
     .into_response()
 }
 
-pub(super) async fn script() -> Response {
-    file("text/javascript; charset=utf-8", include_str!("page/page.js"))
+pub(super) fn files() -> Router<OpsState> {
+    FILES.into_iter().fold(Router::new(), |router, (path, kind, content)| {
+        router.route(path, get(move || async move { file(kind, content) }))
+    })
 }
 
-pub(super) async fn style() -> Response {
-    file("text/css; charset=utf-8", include_str!("page/page.css"))
+pub(super) fn is_file(path: &str) -> bool {
+    FILES.iter().any(|(known, ..)| *known == path)
 }
 
 fn file(kind: &'static str, content: &'static str) -> Response {

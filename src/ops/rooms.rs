@@ -29,7 +29,7 @@ pub(super) struct RoomsQuery {
     r#type: Option<RoomType>,
     server: Option<ServerId>,
     player: Option<PlayerId>,
-    /// Filters for rooms whose id or key contains this text, or that have a player with this id.
+    /// Filters for rooms whose id or key contains this text in any case, or that have a player with this id.
     search: Option<String>,
     /// Filters for sleeping rooms if `true`, and excludes them if `false`.
     asleep: Option<bool>,
@@ -79,7 +79,8 @@ async fn find_rooms(
     };
     if let Some(text) = search {
         let seated = ids_of_rooms(adapter, PlayerId::new(text).ok()).await?;
-        rooms.retain(|room| mentions(room, text) || seated.contains(&room.room_id));
+        let lowercase = text.to_lowercase();
+        rooms.retain(|room| mentions(room, &lowercase) || seated.contains(&room.room_id));
     }
     Ok(rooms)
 }
@@ -225,8 +226,9 @@ fn key_of(room: &RoomRegistration) -> Option<String> {
     (room.room_type.kind() == RoomKind::Named).then(|| room.room_id.type_and_key())?.map(|(_, key)| key)
 }
 
-fn mentions(room: &RoomRegistration, text: &str) -> bool {
+fn mentions(room: &RoomRegistration, lowercase: &str) -> bool {
     let typed = || key_of(room).map(|key| format!("{}:{key}", room.room_type.defined()));
-    let normalized = || ComposingNormalizerBorrowed::new_nfc().normalize(text);
-    room.room_id.as_str().contains(text) || typed().is_some_and(|typed| typed.contains(&*normalized()))
+    let normalized = || ComposingNormalizerBorrowed::new_nfc().normalize(lowercase);
+    room.room_id.as_str().to_lowercase().contains(lowercase)
+        || typed().is_some_and(|typed| typed.to_lowercase().contains(&*normalized()))
 }

@@ -1,9 +1,8 @@
 //! The operators' routes with their descriptions. The manual's reference is generated from these tables.
 
-pub(super) const ROUTES: [(&str, &str); 15] = [
+pub(super) const ROUTES: [(&str, &str); 14] = [
     ("GET /", "The operators' page"),
-    ("GET /page.js", "The operators' page"),
-    ("GET /page.css", "The operators' page"),
+    ("GET /page/{file}", "The scripts and the style of that page"),
     ("GET /healthz", "200 while the process works"),
     ("GET /readyz", "200 if players can be sent here, else 503 with a `reason`"),
     (
@@ -12,7 +11,7 @@ pub(super) const ROUTES: [(&str, &str); 15] = [
     ),
     (
         "GET /rooms",
-        "Rooms; parameters `type`, `server`, `player`, `search`, `asleep`, `limit`, `offset`. `search` is a part of a room's id or key, or a player's whole id. `type` includes private, single and named rooms, even if no server runs it. Each room has `isAsleep`, its `definedType` without internal suffixes, and a `kind`: `ordinary`, `private`, `single`, `named`, `match` or `queue`. A named one has its `key`. `stats` has `tickMs` and `stateBytes` by room id, for the rooms that this node runs",
+        "Rooms; parameters `type`, `server`, `player`, `search`, `asleep`, `limit`, `offset`. `search` is a part of a room's id or key in any case, or a player's whole id. `type` includes private, single and named rooms, even if no server runs it. Each room has `isAsleep`, its `definedType` without internal suffixes, and a `kind`: `ordinary`, `private`, `single`, `named`, `match` or `queue`. A named one has its `key`. `stats` has `tickMs` and `stateBytes` by room id, for the rooms that this node runs",
     ),
     (
         "GET /rooms/{room}",

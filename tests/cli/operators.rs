@@ -149,7 +149,7 @@ async fn only_this_machine_reads_rooms_without_the_token() {
         for path in ["/status", "/rooms", "/rooms/1", "/room?id=1", "/services", "/events", "/history"] {
             assert_eq!(status(path, proxied).await, "401", "{path} {proxied}");
         }
-        for path in ["/", "/page.js", "/healthz", "/readyz", "/metrics"] {
+        for path in ["/", "/page/page.js", "/healthz", "/readyz", "/metrics"] {
             assert_eq!(status(path, proxied).await, "200", "{path} {proxied}");
         }
         assert_eq!(status("/rooms", &format!("{proxied}\r\nauthorization: Bearer sesame")).await, "200");
