@@ -50,6 +50,6 @@ function play(duel) {
 
 /** @param {Error} error */
 function pause(error) {
-  console.log(JSON.stringify({ error: error.message }))
+  console.log(JSON.stringify({ error: error.detail ?? error.message }))
   return sleep(1000)
 }

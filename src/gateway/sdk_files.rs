@@ -153,9 +153,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gzipped_browser_client_fits_in_18_and_a_half_kib() {
+    fn gzipped_browser_client_fits_in_19_kib() {
         let [client, ..] = &*FILES;
-        assert!(client.compressed.len() <= 18 * 1024 + 512, "a page loads {} bytes", client.compressed.len());
+        assert!(client.compressed.len() <= 19 * 1024, "a page loads {} bytes", client.compressed.len());
     }
 
     #[test]

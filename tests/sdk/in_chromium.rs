@@ -11,7 +11,7 @@ pub(crate) const ARENA: &[&str] = &["--room", "arena=relay,reconnect_grace_ms=60
 const WATCH: &str = "
     globalThis.told = []
     globalThis.state = {}
-    room.onStatus((status, { error }) => told.push(error ? `${status}: ${error.message}` : status))
+    room.onStatus((status, { error }) => told.push(error ? `${status}: ${error.detail}` : status))
     room.onMessage('$state', (change) => Object.assign(state, change))
 ";
 

@@ -125,7 +125,7 @@ function isObject(value) {
 }
 
 // src/sdk/js/src/options.js
-var WATCH_OPTIONS = ["playerData"], JOIN_OPTIONS = WATCH_OPTIONS.concat("signal", "newSeat"), CREATE_OPTIONS = JOIN_OPTIONS.concat("options", "metadata", "private", "preferredServerId", "place", "roundTrips"), MATCH_OPTIONS = JOIN_OPTIONS.concat("skill", "region", "roundTrips", "attributes", "party", "onWait");
+var WATCH_OPTIONS = ["playerData"], JOIN_OPTIONS = WATCH_OPTIONS.concat("signal", "newSeat", "seatName"), CREATE_OPTIONS = JOIN_OPTIONS.concat("options", "metadata", "private", "preferredServerId", "place", "roundTrips"), MATCH_OPTIONS = JOIN_OPTIONS.concat("skill", "region", "roundTrips", "attributes", "party", "onWait");
 function checkOptions(options, known) {
   for (let [name, value] of Object.entries(options))
     if (!(value === void 0 || known.includes(name)))
@@ -515,9 +515,11 @@ async function* linesOf(chunks) {
 // src/sdk/js/src/error.js
 var RoomraftError = class extends Error {
   name = "RoomraftError";
+  /** @type {number | undefined} */
+  closeCode;
   /** @param {string} code @param {string} message @param {string} [reason] */
   constructor(code, message, reason) {
-    super(message), this.code = code, this.reason = reason;
+    super(message), this.code = code, this.reason = reason, this.detail = message;
   }
 };
 

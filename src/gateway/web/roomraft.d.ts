@@ -6,6 +6,13 @@
  */
 export function createClient<Rooms = any>(addresses: string | readonly string[], options?: ClientOptions): Client<ReadonlyRooms<Rooms>>
 
+/**
+ * Tells the player in a bar at the bottom of the page while the room reconnects, and when its seat is lost. The bar then has a
+ * button "Return", which reloads the page. Its class is `roomraft-status`. For other words, use {@link Room.onStatus}.
+ * @returns A function that removes the bar for good.
+ */
+export function showStatus(room: Pick<Room, "onStatus">): () => void
+
 /** A description of rooms with read-only states. A room of {@link createClient} is a `RoomOf<ReadonlyRooms<Rooms>, Type>`. */
 export type ReadonlyRooms<Rooms> = unknown extends Rooms ? any : { [Type in keyof Rooms]: WithReadonlyStates<Rooms[Type]> }
 
@@ -35,10 +42,13 @@ export class Client<Rooms = any> {
    */
   create<Type extends keyof Rooms & string>(roomType: Type, options?: JoinOptions): Promise<RoomOf<Rooms, Type>>
 
-  /** Joins a room by id. Rejects with `NOT_FOUND` if it does not exist, is full or is locked. */
+  /**
+   * Joins a room by its id or code, or by a link that has one after its `#`. Rejects with `NOT_FOUND` if it does not exist, is
+   * full or is locked.
+   */
   join<Type extends keyof Rooms>(
     roomId: string,
-    options?: Pick<JoinOptions, "playerData" | "signal" | "newSeat">,
+    options?: Pick<JoinOptions, "playerData" | "signal" | "newSeat" | "seatName">,
   ): Promise<RoomOf<Rooms, Type>>
 
   /**
@@ -48,7 +58,7 @@ export class Client<Rooms = any> {
   joinNamed<Type extends keyof Rooms & string>(
     roomType: Type,
     key: string,
-    options?: Pick<JoinOptions, "playerData" | "signal" | "newSeat">,
+    options?: Pick<JoinOptions, "playerData" | "signal" | "newSeat" | "seatName">,
   ): Promise<RoomOf<Rooms, Type>>
 
   /** Joins as a spectator, who takes no seat and receives the state and broadcasts. The room's `checkJoin` may refuse it. */
@@ -150,6 +160,12 @@ export interface JoinOptions {
    * seat. Default: `false`.
    */
   newSeat?: boolean
+  /**
+   * For players without a login: also keeps the seat in `localStorage`, under this name, such as the player's. A call with the
+   * same name then resumes it in any tab, as after a reload, and takes it from a tab that is still open. It needs
+   * {@link ClientOptions.keepSeat}.
+   */
+  seatName?: string
   /** Cancels the join, and gives up a seat that is on its way. The call rejects as with {@link MatchOptions.signal}. */
   signal?: AbortSignal
 }
@@ -169,6 +185,8 @@ export interface MatchOptions {
   playerData?: unknown
   /** Leaves a kept match of this queue, and waits for another. See {@link JoinOptions.newSeat}. Default: `false`. */
   newSeat?: boolean
+  /** See {@link JoinOptions.seatName}. */
+  seatName?: string
   /** Called at once, then about every 3 s, and when the party changes. */
   onWait?: (status: QueueStatus) => void
   /** Leaves the queue; `findMatch` then rejects with the signal's reason, or an error named `AbortError` if it has none. */
@@ -431,7 +449,7 @@ export interface RoomInfo {
   players?: { id: string }[]
 }
 
-/** Why a request failed, or a connection or seat was lost. */
+/** Why a request failed, or a connection or seat was lost. Show a player its `message`, and log its `detail`. */
 export class RoomraftError extends Error {
   constructor(code: string, message: string, reason?: string)
   /**
@@ -447,9 +465,14 @@ export class RoomraftError extends Error {
   /**
    * Why a join was refused with `NOT_FOUND`: `full`, `locked` or `unknown`. For
    * {@link Client.findMatch}: `full`, `unknown`, `replaced`, `party` or `room`. With `REMOVED`: `unfilled` if the
-   * queue has ended a match whose players did not come; the next `findMatch` then keeps the waiting time.
+   * queue has ended a match whose players did not come; the next `findMatch` then keeps the waiting time. Or `replaced`
+   * if another connection has taken the seat.
    */
   readonly reason: string | undefined
+  /** The cause for a developer. Unlike `message`, it names the address, the call or the limit of a temporary failure. */
+  readonly detail: string
+  /** The WebSocket's close code, if the server or the network has closed the connection. */
+  readonly closeCode: number | undefined
 }
 
 // Without this, the helper types above would be exported too.

@@ -20,27 +20,30 @@ FAILURE_KEPT_MS}onFailed(e){if(!untilShown){for(let t of this.#failedAt.keys())(
 this.#failedAt.delete(e)}#usable(e,t){let i=resolveRedirect(e,t);return i&&!this.#given.some(r=>parseUrl(r).host===parseUrl(i).host)?[i]:[]}};function toJson(e){return JSON.stringify(
 e,shown)}function typeName(e){if(typeof e!="string"&&typeof e!="number")throw new TypeError("the type of a message must be a string or a number");return String(e)}function shown(e,t){if(typeof t!="obj\
 ect"||!t||Array.isArray(t))return t;let i=Object.prototype.toString.call(t).slice(8,-1);if(i==="Object")return t;if(i==="Set"||i.endsWith("Array"))return Array.from(t);if(i==="Map"&&Array.from(t.keys()).
-every(r=>Object(r)!==r))return Object.fromEntries(t);if(Object.keys(t).length)return t;throw new TypeError(`"${e}" cannot be sent: JSON has no form for this ${i}`)}var RoomraftError=class extends Error{name="\
-RoomraftError";constructor(e,t,i){super(t),this.code=e,this.reason=i}},BlockedAddressError=class extends RoomraftError{};function throwIfAborted(e){if(!e?.aborted)return;let{reason:t=Object.assign(new Error(
-"the call was aborted"),{name:"AbortError"})}=e;throw t}function isTemporary(e){let t=["UNAVAILABLE","RATE_LIMITED","TIMEOUT","CONNECTION_CLOSED"];return e instanceof RoomraftError&&t.includes(e.code)}
-var CLOCK_PING=Symbol.for("roomraft.clockPing"),STEP_MS=1e3,THROTTLED_MS_MAX=12e4;function countdown(e,t,i){let r=()=>setTimeout(s,Math.min(e,STEP_MS)),a=stopwatch(),s=()=>{let n=a();!untilShown&&!i?.()&&
-(e-=n),e>0?$=r():t()},$=r();return()=>clearTimeout($)}function stopwatch(){let e=Date.now();return()=>{let t=Date.now()-e;return e+=t,globalThis.document?.hidden&&t<=THROTTLED_MS_MAX?Math.max(t,STEP_MS):
-STEP_MS}}function defer(e){globalThis.queueMicrotask?globalThis.queueMicrotask(e):Promise.resolve().then(e)}function preciseNow(){return globalThis.performance?.now?.()??Date.now()}function warn(e){globalThis.
-console?.warn(`roomraft: ${e}`)}function subscribe(e,t){return e.add(t),()=>{e.delete(t)}}function notify(e=[],...t){for(let i of Array.from(e))try{i(...t)}catch(r){defer(()=>{throw r})}}var MISSED="$\
-missed",SeenMessages=class{#highest;#binary;#plain;#hasCaughtUp=!1;constructor({highest:e,binary:t=0,plain:i=0}={}){this.#highest=new Map(e),this.#binary=
-t,this.#plain=i}get stored(){return{highest:Array.from(this.#highest),binary:this.#binary,plain:this.#plain}}add({type:e,run:t,n:i=0}){return t===void 0?(e?.[0]!=="$"&&
-this.#plain++,!0):i<=(this.#highest.get(t)??0)?!1:(this.#highest.set(t,i),!0)}addBinary(){this.#binary++}catchUp({dropped:e,binary:t=this.#binary,plain:i=this.#plain},r){
-let a=e&&this.add(e)||t!==this.#binary||i!==this.#plain,s=r&&!this.#hasCaughtUp;return this.#binary=t,this.#plain=i,this.#hasCaughtUp=!0,a&&!s}},EARLY_MAX=1e3,
-ANY_TYPE="*",OWN="$own",ERROR="$error",Inbox=class{#handlers=new Map;#early=[];#droppedCount=0;#hasMissed=!1;#keepsMessages;constructor(e){this.#keepsMessages=
-e}get hasUndelivered(){return this.#hasMissed||!!this.#early?.some(([,,e])=>e)}on(e,t){let i=typeof e=="number"?String(e):e,r=this.#handlers.get(i);r||this.#handlers.set(
-i,r=new Set),this.#early&&defer(()=>this.#flush());let a=subscribe(r,t);return()=>{a(),this.#awaitsHandler&&(this.#early??=[])}}deliver(e,t,i){e===ERROR&&!this.#handlers.
-get(e)?.size&&warn(t?.message),this.#pass(e,t,i)}reportLimit(e){setTimeout(()=>this.deliver(ERROR,{message:e}))}get #awaitsHandler(){return this.#keepsMessages&&Array.from(this.
-#handlers).every(([e,t])=>e===ERROR||!t.size)}#pass(e,t,i){let r=e===ERROR&&this.#handlers.get(e)?.size&&this.#awaitsHandler;if(!this.#early||r)return this.#notify(
-e,t);if(e===OWN&&(this.#early=this.#early.filter(isMessage)),this.#early.push([e,t,i])<=EARLY_MAX||this.#early.filter(isMessage).length<=EARLY_MAX)return;let[[,,a]]=this.
-#early.splice(this.#early.findIndex(isMessage),1);a&&(this.#hasMissed=!0),this.#droppedCount++}#notify(e,t){e!==ANY_TYPE&&notify(this.#handlers.get(e),t),
-typeof e=="string"&&notify(this.#handlers.get(ANY_TYPE),t,e)}#flush(){let e=this.#early;if(!e)return;let t=this.#awaitsHandler;this.#early=t?[]:void 0,this.#hasMissed&&
-!t&&(this.#hasMissed=!1,e.unshift([MISSED,{},!0]));for(let i of e)this.#pass(...i);this.#early||!this.#droppedCount||(this.reportLimit(`dropped the oldest ${this.#droppedCount}\
- messages: only ${EARLY_MAX} are kept until a handler is added`),this.#droppedCount=0)}};function isMessage([e]){return e!==OWN}var Heartbeat=class{tolerance=1;ping;clockPing;age=0;#pending=[];#unanswered=[];#lastNumber=0;#secondsSinceSent=0;#checkedCount=0;#hasReceived=!0;#downloadSeconds=0;get isTransferring(){
+every(r=>Object(r)!==r))return Object.fromEntries(t);if(Object.keys(t).length)return t;throw new TypeError(`"${e}" cannot be sent: JSON has no form for this ${i}`)}var SENTENCES={CONNECTION_CLOSED:"Th\
+ere is no connection to the server.",TIMEOUT:"The server has not answered in time.",UNAVAILABLE:"The game is not available right now."},RoomraftError=class extends Error{name="RoomraftError";closeCode;constructor(e,t,i){
+super(t),this.code=e,this.reason=i,this.detail=t}};function failure(e,t,i,r=SENTENCES[e]??t){return Object.assign(new RoomraftError(e,t,i),{message:r})}function removal(e){return e==="the match has no\
+t filled"?failure("REMOVED",e,"unfilled"):e!=="another connection has taken this seat"?failure("REMOVED",e):failure("REMOVED",e,"replaced","You are now playing in another tab, or on another device.")}
+var BlockedAddressError=class extends RoomraftError{};function throwIfAborted(e){if(!e?.aborted)return;let{reason:t=Object.assign(new Error("the call was aborted"),{name:"AbortError"})}=e;throw t}function isTemporary(e){
+let t=["UNAVAILABLE","RATE_LIMITED","TIMEOUT","CONNECTION_CLOSED"];return e instanceof RoomraftError&&t.includes(e.code)}var PREFIX="roomraft seat of ";function namedSeat(e){try{return e?JSON.parse(globalThis.
+localStorage[PREFIX+e]):void 0}catch{return}}function storeNamedSeat(e,t){try{e&&(globalThis.localStorage[PREFIX+e]=JSON.stringify(t))}catch{}}var CLOCK_PING=Symbol.for("roomraft.clockPing"),STEP_MS=1e3,
+THROTTLED_MS_MAX=12e4;function countdown(e,t,i){let r=()=>setTimeout(s,Math.min(e,STEP_MS)),a=stopwatch(),s=()=>{let n=a();!untilShown&&!i?.()&&(e-=n),e>0?$=r():t()},$=r();return()=>clearTimeout($)}function stopwatch(){
+let e=Date.now();return()=>{let t=Date.now()-e;return e+=t,globalThis.document?.hidden&&t<=THROTTLED_MS_MAX?Math.max(t,STEP_MS):STEP_MS}}function defer(e){globalThis.queueMicrotask?globalThis.queueMicrotask(
+e):Promise.resolve().then(e)}function preciseNow(){return globalThis.performance?.now?.()??Date.now()}function warn(e){globalThis.console?.warn(`roomraft: ${e}`)}function subscribe(e,t){return e.add(t),
+()=>{e.delete(t)}}function notify(e=[],...t){for(let i of Array.from(e))try{i(...t)}catch(r){defer(()=>{throw r})}}var MISSED="$missed",SeenMessages=class{#highest;#binary;#plain;#hasCaughtUp=!1;constructor({
+highest:e,binary:t=0,plain:i=0}={}){this.#highest=new Map(e),this.#binary=t,this.#plain=i}get stored(){return{highest:Array.from(this.#highest),binary:this.#binary,
+plain:this.#plain}}add({type:e,run:t,n:i=0}){return t===void 0?(e?.[0]!=="$"&&this.#plain++,!0):i<=(this.#highest.get(t)??0)?!1:(this.#highest.set(t,i),!0)}addBinary(){
+this.#binary++}catchUp({dropped:e,binary:t=this.#binary,plain:i=this.#plain},r){let a=e&&this.add(e)||t!==this.#binary||i!==this.#plain,s=r&&!this.#hasCaughtUp;
+return this.#binary=t,this.#plain=i,this.#hasCaughtUp=!0,a&&!s}},EARLY_MAX=1e3,ANY_TYPE="*",OWN="$own",ERROR="$error",Inbox=class{#handlers=new Map;#early=[];#droppedCount=0;#hasMissed=!1;#keepsMessages;constructor(e){
+this.#keepsMessages=e}get hasUndelivered(){return this.#hasMissed||!!this.#early?.some(([,,e])=>e)}on(e,t){let i=typeof e=="number"?String(e):e,r=this.#handlers.get(i);
+r||this.#handlers.set(i,r=new Set),this.#early&&defer(()=>this.#flush());let a=subscribe(r,t);return()=>{a(),this.#awaitsHandler&&(this.#early??=[])}}deliver(e,t,i){
+e===ERROR&&!this.#handlers.get(e)?.size&&warn(t?.message),this.#pass(e,t,i)}reportLimit(e){setTimeout(()=>this.deliver(ERROR,{message:e}))}get #awaitsHandler(){return this.#keepsMessages&&
+Array.from(this.#handlers).every(([e,t])=>e===ERROR||!t.size)}#pass(e,t,i){let r=e===ERROR&&this.#handlers.get(e)?.size&&this.#awaitsHandler;if(!this.#early||r)
+return this.#notify(e,t);if(e===OWN&&(this.#early=this.#early.filter(isMessage)),this.#early.push([e,t,i])<=EARLY_MAX||this.#early.filter(isMessage).length<=EARLY_MAX)
+return;let[[,,a]]=this.#early.splice(this.#early.findIndex(isMessage),1);a&&(this.#hasMissed=!0),this.#droppedCount++}#notify(e,t){e!==ANY_TYPE&&notify(this.#handlers.
+get(e),t),typeof e=="string"&&notify(this.#handlers.get(ANY_TYPE),t,e)}#flush(){let e=this.#early;if(!e)return;let t=this.#awaitsHandler;this.#early=t?[]:void 0,
+this.#hasMissed&&!t&&(this.#hasMissed=!1,e.unshift([MISSED,{},!0]));for(let i of e)this.#pass(...i);this.#early||!this.#droppedCount||(this.reportLimit(`dropped\
+ the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`),this.#droppedCount=0)}};function isMessage([e]){return e!==OWN}var Heartbeat=class{tolerance=1;ping;clockPing;age=0;#pending=[];#unanswered=[];#lastNumber=0;#secondsSinceSent=0;#checkedCount=0;#hasReceived=!0;#downloadSeconds=0;get isTransferring(){
 return this.#downloadSeconds>0||this.#pending[0]?.uploadSeconds>this.age}tick(e,t){if(this.#downloadSeconds>0)return this.#downloadSeconds-=t,"check";this.age+=t,this.#secondsSinceSent+=
 t;let i=this.#secondsSinceSent>=4?"periodic":void 0;if(this.#pending.length){if(this.age<3*this.tolerance+this.#pending[0].uploadSeconds)return i;if(!this.#hasReceived)
 return"silent";this.#pending=[]}return!this.#hasReceived||e>this.#checkedCount||this.ping===void 0?"check":(this.#hasReceived=!1,i)}onSent(e,t,i,r){let a=Math.floor(i/32768),
@@ -56,22 +59,22 @@ this.#read(s)}catch($){this.close(`${this.#label} sent an unreadable packet: ${$
 message}`:""}`)},a.onclose=s=>this.#closedByServer(s),this.opened=this.#expect(HANDSHAKE,t,"accept the connection")}request(e,t,i=this.#timeoutMs){let r=++this.#lastId,
 a=JSON.stringify([PACKET.request,r,e,t]),s=this.#expect(r,i,`answer ${e}`,e);return this.error||this.#socket.send(a),s}send(e){this.#sentCount++,this.unconfirmed.push(e),this.error||
 this.#socket.send(e)}sendStep(e){return this.error||this.#socket.send(toJson([PACKET.step].concat(e))),!0}listen(e,t){this.#onMessage=e,this.#onClose=t;for(let[i,r]of this.
-#backlog.splice(0))e(i,r);this.error&&t(this.error)}check(){this.error||(this.#startTicker(),this.#sendHeartbeat(!0))}close(e="the client closed the connection"){if(!this.error){
-this.error=new RoomraftError("CONNECTION_CLOSED",e),links.delete(this),clearInterval(this.#ticker);for(let{reject:t}of this.#requests.values())t(this.error);this.#socket.close(),
-this.#onClose?.(this.error)}}#closedByServer({code:e,reason:t}){let i=`${this.#label} closed the connection (${[e,t].join(" ").trim()})`;if(this.hasRejectedPacket=e===CLOSE_TOO_LARGE||
-t==="malformed",e===CLOSE_TOO_LARGE){i+=": a packet exceeds its message size limit";for(let{reject:r}of this.#requests.values())r(new RoomraftError("INVALID_REQUEST",i))}this.close(i)}#expect(e,t,i,r){
-if(this.error)return Promise.reject(this.error);let a=countdown(t,()=>{let s=`${this.#label} did not ${i} within ${t/1e3} s`;this.#requests.get(e)?.reject(new RoomraftError("TIMEOUT",s))},
-()=>this.heartbeat.isTransferring);return new Promise((s,$)=>{this.#requests.set(e,{resolve:s,reject:$,sentCount:this.#sentCount,name:r})}).finally(()=>{a(),this.#requests.delete(
-e)})}#read(e){if(this.error)return;let[t,i,r,a,s]=typeof e=="string"?JSON.parse(e):[PACKET.message,BINARY,e];if(t===PACKET.heartbeat)return this.#confirm(this.heartbeat.onReply(preciseNow(),
-i)),this.onEcho?.(r);if(this.heartbeat.onPacket(),t===PACKET.message)return this.#pass(i,r);let $=(t===PACKET.response||t===PACKET.error)&&this.#requests.get(i);$&&(this.#backlog=
-[],this.#confirm($.sentCount),this.hasLeft||=t===PACKET.response&&$.name==="LeaveRoom",t===PACKET.response?$.resolve(r):$.reject(new RoomraftError(r,a?.replace(UNKNOWN_CAPABILITY,""),s?.reason)))}#pass(e,t){
-e==="$busy"?this.#onBusy(t):e==="$limits"?this.messageBytesMax=t.messageBytes:e==="$addresses"?this.#addresses.learn(t.addresses,this.url):this.#onMessage?this.#onMessage(
-e,t):this.#backlog.push([e,t])}#onBusy(e){this.#lap=stopwatch(),this.heartbeat.onBusy(e)}#confirm(e){this.unconfirmed.splice(0,this.unconfirmed.length-(this.#sentCount-
-e))}#startTicker(){clearInterval(this.#ticker),this.#lap=stopwatch(),this.#ticker=setInterval(()=>this.#tick(),1e3)}#tick(){let e=this.heartbeat.tick(this.
-unconfirmed.length?this.#sentCount:0,Math.floor(this.#lap()/1e3));(e==="check"||e==="periodic")&&this.#sendHeartbeat(e==="check"),e==="silent"&&(this.isSilent=!0,this.close(`${this.
-#label} has been silent for ${this.heartbeat.age} s`))}#sendHeartbeat(e){let t=this.heartbeat.onSent(preciseNow(),this.#sentCount,totalLength(this.unconfirmed),e);this.#socket.
-send(`[${PACKET.heartbeat},${t}]`)}};function totalLength(e){return e.reduce((t,{length:i})=>t+i,0)}function openSocket(e,t){try{return new e(t)}catch(i){let{name:r,message:a}=i,s=r==="SecurityError"&&
-t.startsWith("ws:")?" (an https: page needs wss:)":"",$=`cannot connect to ${t}${s}: ${a}`;throw new BlockedAddressError("INVALID_REQUEST",$.split(t).join(withoutQuery(t)))}}var Moments=class{#isPairAnnounced=!1;#held;observe(e){
+#backlog.splice(0))e(i,r);this.error&&t(this.error)}check(){this.error||(this.#startTicker(),this.#sendHeartbeat(!0))}close(e="the client closed the connection",t){if(!this.error){
+this.error=Object.assign(failure("CONNECTION_CLOSED",e),{closeCode:t}),links.delete(this),clearInterval(this.#ticker);for(let{reject:i}of this.#requests.values())i(this.error);this.#socket.
+close(),this.#onClose?.(this.error)}}#closedByServer({code:e,reason:t}){let i=`${this.#label} closed the connection (${[e,t].join(" ").trim()})`;if(this.hasRejectedPacket=e===CLOSE_TOO_LARGE||
+t==="malformed",e===CLOSE_TOO_LARGE){i+=": a packet exceeds its message size limit";for(let{reject:r}of this.#requests.values())r(new RoomraftError("INVALID_REQUEST",i))}this.close(i,e)}#expect(e,t,i,r){
+if(this.error)return Promise.reject(this.error);let a=countdown(t,()=>{let s=`${this.#label} did not ${i} within ${t/1e3} s`;this.#requests.get(e)?.reject(failure("TIMEOUT",s))},()=>this.
+heartbeat.isTransferring);return new Promise((s,$)=>{this.#requests.set(e,{resolve:s,reject:$,sentCount:this.#sentCount,name:r})}).finally(()=>{a(),this.#requests.delete(e)})}#read(e){
+if(this.error)return;let[t,i,r,a,s]=typeof e=="string"?JSON.parse(e):[PACKET.message,BINARY,e];if(t===PACKET.heartbeat)return this.#confirm(this.heartbeat.onReply(preciseNow(),i)),this.onEcho?.(
+r);if(this.heartbeat.onPacket(),t===PACKET.message)return this.#pass(i,r);let $=(t===PACKET.response||t===PACKET.error)&&this.#requests.get(i);$&&(this.#backlog=[],this.#confirm(
+$.sentCount),this.hasLeft||=t===PACKET.response&&$.name==="LeaveRoom",t===PACKET.response?$.resolve(r):$.reject(failure(r,a?.replace(UNKNOWN_CAPABILITY,""),s?.reason)))}#pass(e,t){e==="$busy"?
+this.#onBusy(t):e==="$limits"?this.messageBytesMax=t.messageBytes:e==="$addresses"?this.#addresses.learn(t.addresses,this.url):this.#onMessage?this.#onMessage(e,t):this.
+#backlog.push([e,t])}#onBusy(e){this.#lap=stopwatch(),this.heartbeat.onBusy(e)}#confirm(e){this.unconfirmed.splice(0,this.unconfirmed.length-(this.#sentCount-e))}#startTicker(){
+clearInterval(this.#ticker),this.#lap=stopwatch(),this.#ticker=setInterval(()=>this.#tick(),1e3)}#tick(){let e=this.heartbeat.tick(this.unconfirmed.length?this.
+#sentCount:0,Math.floor(this.#lap()/1e3));(e==="check"||e==="periodic")&&this.#sendHeartbeat(e==="check"),e==="silent"&&(this.isSilent=!0,this.close(`${this.#label} has\
+ been silent for ${this.heartbeat.age} s`))}#sendHeartbeat(e){let t=this.heartbeat.onSent(preciseNow(),this.#sentCount,totalLength(this.unconfirmed),e);this.#socket.send(`[${PACKET.
+heartbeat},${t}]`)}};function totalLength(e){return e.reduce((t,{length:i})=>t+i,0)}function openSocket(e,t){try{return new e(t)}catch(i){let{name:r,message:a}=i,s=r==="SecurityError"&&t.startsWith("w\
+s:")?" (an https: page needs wss:)":"",$=`cannot connect to ${t}${s}: ${a}`;throw new BlockedAddressError("INVALID_REQUEST",$.split(t).join(withoutQuery(t)))}}var Moments=class{#isPairAnnounced=!1;#held;observe(e){
 e==="$both"&&(this.#isPairAnnounced=!0),e==="$restored"&&this.reset()}reset(){this.#isPairAnnounced=!1,this.#held=void 0}receive(e,t){let i=this.#held?[this.#held]:
 [],r=this.#isPairAnnounced&&!e;this.reset(),r?this.#held=t:i.push(t);for(let a of i.map(s=>s()))a()}},NumberedSends=class{#lastNumber=0;#kept=[];get lastNumber(){return this.
 #lastNumber}withNumber(e){return`${e.slice(0,-1)},${this.#lastNumber+1}]`}keep(e){this.#kept.push({number:++this.#lastNumber,packet:e})}onEcho(e,t){this.#acknowledge(
@@ -100,46 +103,46 @@ let[t,i]=[this.#pending.get(e),this.#link()];if(!t||!i||i.error)return;let r=thi
 content.slice(1)}`,s=`[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${a}}]`;if(!fits(s,i))return this.#giveUp(e,`it exceeds the server's message size limit of ${i.messageBytesMax}\
  bytes`,"INVALID_REQUEST");t.wasSent=!0,i.send(s),this.#repeatLater(e,t)}#repeatLater(e,t){let i=()=>this.#link()?.heartbeat.isTransferring?this.#repeatLater(e,t):this.
 #send(e);clearTimeout(t.timer),t.timer=setTimeout(i,REPEAT_MS)}#giveUp(e,t,i="UNAVAILABLE"){let r=this.#take(e);if(!r)return;let a=r.wasSent?"may or may not have been handled":
-"was not sent";r.reject(new RoomraftError(r.wasSent?"TIMEOUT":i,`"${r.type}" ${a}: ${t}`))}#take(e){let t=this.#pending.get(e);return this.#pending.delete(e),clearTimeout(t?.timer),
-this.isIdle&&this.#onIdle(),t}},Rollbacks=class{handlers=new Set;#hasUnsaved=!1;#epoch;observe(e,t){(e===BINARY||e==="RoomMessage"&&t.type!=="$left")&&(this.#hasUnsaved=
-!0),e==="$saved"&&(this.#hasUnsaved=!1),!(e!=="$restored"||t.epoch===this.#epoch)&&(this.#epoch=t.epoch,this.#hasUnsaved&&notify(this.handlers))}},FAILOVER_MS=3e3,EXTRA_WAIT_MS=4e3,
+"was not sent";r.reject(failure(r.wasSent?"TIMEOUT":i,`"${r.type}" ${a}: ${t}`))}#take(e){let t=this.#pending.get(e);return this.#pending.delete(e),clearTimeout(t?.timer),this.
+isIdle&&this.#onIdle(),t}},Rollbacks=class{handlers=new Set;#hasUnsaved=!1;#epoch;observe(e,t){(e===BINARY||e==="RoomMessage"&&t.type!=="$left")&&(this.#hasUnsaved=!0),
+e==="$saved"&&(this.#hasUnsaved=!1),!(e!=="$restored"||t.epoch===this.#epoch)&&(this.#epoch=t.epoch,this.#hasUnsaved&&notify(this.handlers))}},FAILOVER_MS=3e3,EXTRA_WAIT_MS=4e3,
 SHORT_WAIT_MS=250,Connector=class{#config;#attempts=new Set;#replacedCount=0;#isClosed=!1;constructor(e){this.#config=e}connectAny(e,t){return t.length>1?this.#connect(
 e,t,this.#config.addresses.isLearned(e)?this.#shortWaitMs:FAILOVER_MS):(this.#abortRivals(e),this.connect(e))}connect(e){return this.#connect(e,[e],Math.max(FAILOVER_MS,
 this.#config.handshakeMs*1.5))}connectBriefly(e){return this.#connect(e,[e],this.#shortWaitMs)}close(){this.#isClosed=!0;for(let e of this.#attempts)e.close()}get #shortWaitMs(){
-return SHORT_WAIT_MS+2*this.#config.handshakeMs}async #connect(e,t,i){let r=await this.#config.probe?.isStillDown(e);if(untilShown&&await untilShown,r||this.#isClosed)throw new RoomraftError(
-"CONNECTION_CLOSED",`${withoutQuery(e)} cannot be reached`);let a=this.#live().find(n=>n.url===e)??this.#start(e),s=()=>{},$=await new Promise((n,o)=>{let p=()=>o(new RoomraftError("TI\
-MEOUT",`${withoutQuery(e)} did not accept the connection in time`));s=countdown(i+this.#replacedCount*EXTRA_WAIT_MS,p),a.opened.catch(o);for(let h of this.#live())t.includes(h.url)&&h.
-opened.then(n,()=>{})}).finally(()=>s());return this.#attempts.delete($),this.#replacedCount=0,$}#start(e){this.#abortRivals(e);let t=Date.now(),i=new Link(this.#config,
-e);return this.#attempts.add(i),i.opened.then(()=>{this.#config.handshakeMs=Date.now()-t,this.#config.probe?.onConnected(e)},()=>{this.#attempts.delete(i)&&i.error&&!this.
-#isClosed&&this.#config.probe?.onFailed(e),i.close()}),i}#abortRivals(e){let t=this.#config.isFirefox?"hostname":"host";for(let i of this.#live())i.hasOpened||parseUrl(
-i.url)[t]!==parseUrl(e)[t]||(this.#attempts.delete(i),this.#replacedCount++,i.close())}#live(){return Array.from(this.#attempts).filter(e=>!e.error)}},BACKOFF_MIN_MS=100,
-BACKOFF_MAX_MS=2e3,REDIRECTS_MAX=8,Search=class{#config;#connector;#unreachable;#silent;#link;#failure;#stopReason;#reject=()=>{};#endBackoff=()=>{};#isFirstRound=!0;#hasAsked=!1;#isAbandoned=!1;#relayedPast;#offered="";#hasAccepted=!1;#awaited;constructor(e,t=[],i=void 0){
+return SHORT_WAIT_MS+2*this.#config.handshakeMs}async #connect(e,t,i){let r=await this.#config.probe?.isStillDown(e);if(untilShown&&await untilShown,r||this.#isClosed)throw failure(
+"CONNECTION_CLOSED",`${withoutQuery(e)} cannot be reached`);let a=this.#live().find(n=>n.url===e)??this.#start(e),s=()=>{},$=await new Promise((n,o)=>{let p=()=>o(failure("TIMEOUT",`${withoutQuery(
+e)} did not accept the connection in time`));s=countdown(i+this.#replacedCount*EXTRA_WAIT_MS,p),a.opened.catch(o);for(let h of this.#live())t.includes(h.url)&&h.opened.then(n,()=>{})}).
+finally(()=>s());return this.#attempts.delete($),this.#replacedCount=0,$}#start(e){this.#abortRivals(e);let t=Date.now(),i=new Link(this.#config,e);return this.
+#attempts.add(i),i.opened.then(()=>{this.#config.handshakeMs=Date.now()-t,this.#config.probe?.onConnected(e)},()=>{this.#attempts.delete(i)&&i.error&&!this.#isClosed&&
+this.#config.probe?.onFailed(e),i.close()}),i}#abortRivals(e){let t=this.#config.isFirefox?"hostname":"host";for(let i of this.#live())i.hasOpened||parseUrl(i.url)[t]!==
+parseUrl(e)[t]||(this.#attempts.delete(i),this.#replacedCount++,i.close())}#live(){return Array.from(this.#attempts).filter(e=>!e.error)}},BACKOFF_MIN_MS=100,BACKOFF_MAX_MS=2e3,
+REDIRECTS_MAX=8,Search=class{#config;#connector;#unreachable;#silent;#link;#failure;#stopReason;#reject=()=>{};#endBackoff=()=>{};#isFirstRound=!0;#hasAsked=!1;#isAbandoned=!1;#relayedPast;#offered="";#hasAccepted=!1;#awaited;constructor(e,t=[],i=void 0){
 this.#relayedPast=i,this.#config=e,this.#connector=new Connector(e),this.#unreachable=new Set(t),this.#silent=t}run(e,t,i,r){let a=countdown(i,()=>{let s=`${t.map(
-withoutQuery).join(", ")} did not answer ${e.name} within ${i/1e3} s`;this.stop(this.#failure??new RoomraftError("TIMEOUT",s))},()=>r?.()||!this.#link?.error&&this.#link?.heartbeat.
-isTransferring);return new Promise((s,$)=>{this.#reject=$,this.#retry(e,t).then(s,$)}).finally(()=>{a(),this.#connector.close()})}backOff(e){let t=Math.min(Math.max(e/4,BACKOFF_MIN_MS),
-BACKOFF_MAX_MS);return new Promise(i=>{let r=setTimeout(i,t*(.5+Math.random()/2));this.#endBackoff=()=>i(clearTimeout(r))})}abandon(){this.#isAbandoned=!0,this.#hasAsked||this.
-stop()}wake(){this.#endBackoff()}stop(e=new RoomraftError("CONNECTION_CLOSED","the player has left")){this.#stopReason=e,this.#reject(e),this.#connector.close(),this.#link?.
-close(),this.#endBackoff()}async #retry(e,t){let i=Date.now(),r=new Set(t);for(;!this.#stopReason;){for(let a of r)try{return await this.#attempt(a,Array.from(r),e)}catch(s){
-if(this.#link?.close(),this.#hasAsked=!1,s instanceof BlockedAddressError)r.delete(a);else if(isTemporary(s))this.#noteFailure(s);else throw s;if(this.#stopReason||this.
-#isAbandoned||!r.size)throw s}this.#isFirstRound=!1,await this.backOff(Date.now()-i)}throw this.#stopReason}#noteFailure(e){let t=(i="")=>i==="UNAVAILABLE"||i==="RATE_L\
-IMITED";(t(e.code)||!t(this.#failure?.code))&&(this.#failure=e)}async #attempt(e,t,i){let r=await this.#use(e,this.#connector.connectAny(e,t)),a=i,s;for(let $=0;$<=
-REDIRECTS_MAX;$++){let n;try{if(n=await this.#request(r,a),!n.redirect)return{link:r,response:n,relayedPast:this.#hasAccepted?this.#offered:void 0};n.relay&&n.relay!==a.input.relay&&
-(s={url:s?.url??r.url,call:relayed(i,n)});let o=await this.#follow(r,a,n.redirect,s);o?[r,a]=[o,redirected(a.input.relay?i:a,n)]:[a,s]=[avoiding(a,n.redirect),void 0]}catch(o){let p=n?!r.error:
-r.error&&isTemporary(o);if(!s||!p||this.#stopReason)throw o;(r.error||r.url!==s.url)&&(r=await this.#use(s.url,this.#connector.connect(s.url))),[a,s]=[s.call,void 0]}}throw new RoomraftError(
-"UNAVAILABLE",`the servers redirected the player more than ${REDIRECTS_MAX} times`)}async #follow(e,t,i,r){let a=resolveRedirect(i,e.url);if(!a){let n=`"${i}" is invalid or not encrypted: corr\
-ect that server's --public-address`;throw new BlockedAddressError("INVALID_REQUEST",`the redirect to ${n}`)}if(r&&a===e.url)throw new RoomraftError("UNAVAILABLE",`${withoutQuery(a)} redirects to itsel\
-f`);r&&t.name==="ReconnectRoom"&&(r.call=avoiding(r.call,i));let s=t.name==="ReconnectRoom"&&!t.input.unreachable&&!(r&&i===this.#awaited),$=s&&this.#config.addresses.hasFailed(a);try{
-return await this.#use(a,$?this.#connector.connectBriefly(a):this.#connector.connect(a))}catch(n){if(!s||!isTemporary(n)||e.error||r&&!($&&n.code==="TIMEOUT"))throw n}}async #use(e,t){
-let{addresses:i}=this.#config,r=await t.catch(a=>{throw i.onFailed(e),(a.code!=="TIMEOUT"||!i.isLearned(e))&&this.#unreachable.add(e),a});if(this.#link?.close(),this.#link=
-r,this.#stopReason)throw this.#stopReason;return i.onConnected(r.url),this.#unreachable.has(r.url)&&this.#unreachable.clear(),r}async #request(e,t){t.name!=="Re\
-connectRoom"?await this.#logIn(e):t.mayBeReserved&&await this.#tryToLogIn(e),this.#hasAsked=!0;let i=await this.#ask(e,t);if(i.relay&&!t.input.relay&&this.#offered===
-this.#relayedPast)return this.#ask(e,relayed(t,i));let r=t.name==="ReconnectRoom"&&i.redirect;if(!r||r===t.input.unreachable)return i;let a=resolveRedirect(r,e.url);if(!a||!this.#unreachable.
-delete(a))return i;let s=this.#isFirstRound&&!this.#silent.includes(a)?i.relay:void 0;return this.#ask(e,{...t,input:{...avoiding(t,r).input,relay:s}})}async #ask(e,{name:t,
-input:i}){this.#hasAccepted=!!i.relay,this.#awaited=i.relay?void 0:i.unreachable;let r=await e.request(t,i);return r.relay&&(this.#offered=`${r.redirect} ${r.relay}`),r}async #tryToLogIn(e){
-try{await this.#logIn(e)}catch(t){if(e.error||this.#isFirstRound&&isTemporary(t))throw e.error??t}}async #logIn(e){let{token:t}=this.#config;if(t===void 0)return;let i=await e.
-request("Authenticate",{token:typeof t=="function"?await t():t});if(!i.success)throw new RoomraftError("UNAUTHORIZED",i.error)}};function redirected(e,{roomId:t,reservation:i}){let{name:r,input:a}=e;if(r!==
-"JoinRoom")return e;let s=a.reservation?void 0:a.roomType;return{name:r,input:{...a,roomType:s,roomId:t,reservation:i}}}function relayed(e,t){return{...e,input:{...redirected(e,t).input,relay:t.relay}}}
-function avoiding(e,t){return{...e,input:{...e.input,unreachable:t}}}var STEP={descend:2,numbers:3,remove:4,insert:5,repeat:6},KEYS=new WeakMap,Reader=class{#names=[];#at=4;#bytes;#view;#options;constructor(e,t={}){
+withoutQuery).join(", ")} did not answer ${e.name} within ${i/1e3} s`;this.stop(this.#failure??failure("TIMEOUT",s))},()=>r?.()||!this.#link?.error&&this.#link?.heartbeat.isTransferring);
+return new Promise((s,$)=>{this.#reject=$,this.#retry(e,t).then(s,$)}).finally(()=>{a(),this.#connector.close()})}backOff(e){let t=Math.min(Math.max(e/4,BACKOFF_MIN_MS),BACKOFF_MAX_MS);
+return new Promise(i=>{let r=setTimeout(i,t*(.5+Math.random()/2));this.#endBackoff=()=>i(clearTimeout(r))})}abandon(){this.#isAbandoned=!0,this.#hasAsked||this.stop()}wake(){this.
+#endBackoff()}stop(e=failure("CONNECTION_CLOSED","the player has left")){this.#stopReason=e,this.#reject(e),this.#connector.close(),this.#link?.close(),this.#endBackoff()}async #retry(e,t){
+let i=Date.now(),r=new Set(t);for(;!this.#stopReason;){for(let a of r)try{return await this.#attempt(a,Array.from(r),e)}catch(s){if(this.#link?.close(),this.#hasAsked=!1,
+s instanceof BlockedAddressError)r.delete(a);else if(isTemporary(s))this.#noteFailure(s);else throw s;if(this.#stopReason||this.#isAbandoned||!r.size)throw s}this.#isFirstRound=
+!1,await this.backOff(Date.now()-i)}throw this.#stopReason}#noteFailure(e){let t=(i="")=>i==="UNAVAILABLE"||i==="RATE_LIMITED";(t(e.code)||!t(this.#failure?.code))&&(this.#failure=
+e)}async #attempt(e,t,i){let r=await this.#use(e,this.#connector.connectAny(e,t)),a=i,s;for(let $=0;$<=REDIRECTS_MAX;$++){let n;try{if(n=await this.#request(r,a),!n.redirect)
+return{link:r,response:n,relayedPast:this.#hasAccepted?this.#offered:void 0};n.relay&&n.relay!==a.input.relay&&(s={url:s?.url??r.url,call:relayed(i,n)});let o=await this.#follow(
+r,a,n.redirect,s);o?[r,a]=[o,redirected(a.input.relay?i:a,n)]:[a,s]=[avoiding(a,n.redirect),void 0]}catch(o){let p=n?!r.error:r.error&&isTemporary(o);if(!s||!p||this.#stopReason)throw o;(r.error||
+r.url!==s.url)&&(r=await this.#use(s.url,this.#connector.connect(s.url))),[a,s]=[s.call,void 0]}}throw failure("UNAVAILABLE",`the servers redirected the player more than ${REDIRECTS_MAX}\
+ times`)}async #follow(e,t,i,r){let a=resolveRedirect(i,e.url);if(!a){let n=`"${i}" is invalid or not encrypted: correct that server's --public-address`;throw new BlockedAddressError("INVALID_\
+REQUEST",`the redirect to ${n}`)}if(r&&a===e.url)throw failure("UNAVAILABLE",`${withoutQuery(a)} redirects to itself`);r&&t.name==="ReconnectRoom"&&(r.call=avoiding(r.call,i));let s=t.name==="Reconnec\
+tRoom"&&!t.input.unreachable&&!(r&&i===this.#awaited),$=s&&this.#config.addresses.hasFailed(a);try{return await this.#use(a,$?this.#connector.connectBriefly(a):this.#connector.
+connect(a))}catch(n){if(!s||!isTemporary(n)||e.error||r&&!($&&n.code==="TIMEOUT"))throw n}}async #use(e,t){let{addresses:i}=this.#config,r=await t.catch(a=>{throw i.onFailed(e),(a.code!==
+"TIMEOUT"||!i.isLearned(e))&&this.#unreachable.add(e),a});if(this.#link?.close(),this.#link=r,this.#stopReason)throw this.#stopReason;return i.onConnected(r.url),
+this.#unreachable.has(r.url)&&this.#unreachable.clear(),r}async #request(e,t){t.name!=="ReconnectRoom"?await this.#logIn(e):t.mayBeReserved&&await this.#tryToLogIn(
+e),this.#hasAsked=!0;let i=await this.#ask(e,t);if(i.relay&&!t.input.relay&&this.#offered===this.#relayedPast)return this.#ask(e,relayed(t,i));let r=t.name==="R\
+econnectRoom"&&i.redirect;if(!r||r===t.input.unreachable)return i;let a=resolveRedirect(r,e.url);if(!a||!this.#unreachable.delete(a))return i;let s=this.#isFirstRound&&!this.#silent.
+includes(a)?i.relay:void 0;return this.#ask(e,{...t,input:{...avoiding(t,r).input,relay:s}})}async #ask(e,{name:t,input:i}){this.#hasAccepted=!!i.relay,this.#awaited=i.
+relay?void 0:i.unreachable;let r=await e.request(t,i);return r.relay&&(this.#offered=`${r.redirect} ${r.relay}`),r}async #tryToLogIn(e){try{await this.#logIn(e)}catch(t){if(e.error||
+this.#isFirstRound&&isTemporary(t))throw e.error??t}}async #logIn(e){let{token:t}=this.#config;if(t===void 0)return;let i=await e.request("Authenticate",{token:typeof t=="funct\
+ion"?await t():t});if(!i.success)throw new RoomraftError("UNAUTHORIZED",i.error)}};function redirected(e,{roomId:t,reservation:i}){let{name:r,input:a}=e;if(r!=="JoinRoom")return e;let s=a.reservation?
+void 0:a.roomType;return{name:r,input:{...a,roomType:s,roomId:t,reservation:i}}}function relayed(e,t){return{...e,input:{...redirected(e,t).input,relay:t.relay}}}function avoiding(e,t){return{...e,input:{
+...e.input,unreachable:t}}}var STEP={descend:2,numbers:3,remove:4,insert:5,repeat:6},KEYS=new WeakMap,Reader=class{#names=[];#at=4;#bytes;#view;#options;constructor(e,t={}){
 this.#options=t,this.#bytes=new Uint8Array(e),this.#view=new DataView(e),this.isState=String.fromCharCode(...this.#bytes.subarray(0,3))==="$rf",this.isOwn=this.#bytes[3]>
 1}read(e){let t=this.#read(e);if(this.#at>this.#bytes.length)throw new RangeError("a state is cut short");return t}#read(e){if(this.#bytes[3]%2){let t=this.#number(
 0,!1),i=new this.constructor(this.#view.buffer);return i.#at=this.#at,this.#at+=t,e=this.#writable(e),{value:e,changes:this.#change(e,i)}}return e=this.
@@ -158,8 +161,7 @@ enumerable:!0,configurable:!0}),t}function updated(e,{data:t,whole:i,patch:r=!1,
 t||Object(e)!==e)return e;for(let i of Object.keys(e))frozen(e[i],t?.[i]);return Object.freeze(e)}function merged(e,t,i){if(Object(t)!==t||Array.isArray(t))return t;let r=Object(e)!==e||Array.isArray(
 e)?{}:{...e};for(let a in t)t[a]===null?delete r[a]:r[own(r,a)]=i?merged(r[a],t[a],!0):t[a];return r}function withNull(e,[t,...i]){return{...e,[t]:i.length?withNull(e[t],i):null}}function keepWritable(e,t,i=!0){
 for(let r of t){let a=e[r];Object.defineProperty(e,r,{get:()=>a,set(s){a=s},enumerable:i})}}var MEMORY=Symbol("memory"),RECONNECT_TIMEOUT_MS=6e4,HIDDEN_OUTAGE_MS=18e4,LEAVE_TIMEOUT_MS=3e3,LEAVE_RETRY_MS=250,
-SHORT_LIVED_MS=2e3,OWN_STATE_WAIT_MS=1e3,UNFILLED="the match has not filled",WAKE_EVENTS=["online","pageshow","visibilitychange"],Room=class{id="";playerId="";token="";state;own;#status="joini\
-ng";#config;#link;#hasEnded=!1;#playerData;#search;#connectedAt=0;#relayedPast;#shortLivedCount=0;#tolerance=1;#leaving;#onEnd;#inbox;#rollbacks=new Rollbacks;#moments=new Moments;#seen=new SeenMessages;#deadlines=new Map;#outbox=new Outbox(
+SHORT_LIVED_MS=2e3,OWN_STATE_WAIT_MS=1e3,WAKE_EVENTS=["online","pageshow","visibilitychange"],Room=class{id="";playerId="";token="";state;own;#status="joining";#config;#link;#hasEnded=!1;#playerData;#search;#connectedAt=0;#relayedPast;#shortLivedCount=0;#tolerance=1;#leaving;#onEnd;#inbox;#rollbacks=new Rollbacks;#moments=new Moments;#seen=new SeenMessages;#deadlines=new Map;#outbox=new Outbox(
 e=>this.#inbox.reportLimit(e));#requests=new Requests(()=>this.#linkToRoom);#statusHandlers=new Set;#stateHandlers=new Set;#ownHandlers=new Set;#tickHandlers=new Set;#settleFirstState=()=>{};#firstState=new Promise(
 e=>this.#settleFirstState=e);constructor(e){this.#config=e,this.#inbox=new Inbox(e.keepMessages),keepWritable(this,["id","playerId","token"]),keepWritable(this,["state","own"],
 !e.freezeState)}static async enter(e,t,{onEnd:i,urls:r=e.addresses.ordered(),signal:a,kept:s}){throwIfAborted(a);let $=new this(e);$.#onEnd=i,$.#playerData=t.input.playerData,$.#seen=
@@ -170,59 +172,59 @@ OT_FOUND","the seat has ended");(h?.state||h?.ended)&&$.state===void 0&&await $.
 return this.#link?.heartbeat.clockPing}get[MEMORY](){return{seen:this.#seen.stored,hasUndelivered:this.#inbox.hasUndelivered,playerData:this.#playerData}}get #linkToRoom(){
 return this.#hasEnded?void 0:this.#link}timeLeft(e){let t=this.#deadlines.get(e);return t===void 0?void 0:Math.max(t-Date.now(),0)}send(e,t){return this.#status!=="left"&&
 this.#outbox.send({type:typeName(e),data:t},this.#linkToRoom)}async request(e,t,{timeoutMs:i=this.#config.timeoutMs}={}){if(this.#leaving||this.#status==="left")
-throw new RoomraftError("UNAVAILABLE",`"${e}" was not sent: the player has left the room`);if(!this.token)throw new RoomraftError("INVALID_REQUEST",`"${e}" was not sent: spectators cannot make request\
-s`);return this.#requests.request(typeName(e),t,i)}onMessage(e,t){return this.#inbox.on(e,t)}onBinary(e){return this.#inbox.on(BINARY,e)}onStatus(e){return subscribe(this.#statusHandlers,
+throw failure("UNAVAILABLE",`"${e}" was not sent: the player has left the room`);if(!this.token)throw new RoomraftError("INVALID_REQUEST",`"${e}" was not sent: spectators cannot make requests`);return this.
+#requests.request(typeName(e),t,i)}onMessage(e,t){return this.#inbox.on(e,t)}onBinary(e){return this.#inbox.on(BINARY,e)}onStatus(e){return subscribe(this.#statusHandlers,
 e)}onState(e){return this.state!==void 0&&defer(()=>notify([e],this.state,this.state)),subscribe(this.#stateHandlers,e)}onOwn(e){return this.own!==void 0&&defer(()=>notify([e],this.own)),subscribe(
 this.#ownHandlers,e)}onTick(e){return subscribe(this.#tickHandlers,e)}onRollback(e){return subscribe(this.#rollbacks.handlers,e)}leave(){return this.#leaving??=this.#leave(),
 this.#leaving}async #leave(){this.#onEnd?.(this.id),this.#requests.isIdle||await this.#requests.untilIdle();for(let e=LEAVE_TIMEOUT_MS;this.#link&&e>0&&
 (await this.#link.request("LeaveRoom",{},e).catch(t=>t))?.code==="RATE_LIMITED";e-=LEAVE_RETRY_MS)await new Promise(t=>setTimeout(t,LEAVE_RETRY_MS));this.#finish()}async #awaitFirstState(){
-let e=()=>this.#finish(new RoomraftError("TIMEOUT","the room did not send its state")),t=countdown(this.#config.timeoutMs,e,()=>this.#link?.heartbeat.isTransferring),i=await this.
-#firstState;if(t(),i)throw i}#receive(e,t){if(this.#rollbacks.observe(e,t),this.#moments.observe(e),e===BINARY)this.#receiveBinary(t);else if(e==="RoomMessage")
-this.#receiveMessage(t);else if(e==="$recent"){this.#seen.catchUp(t,!this.token)&&this.#inbox.deliver(MISSED,{},!0);for(let i of t.messages??[])this.#receive("RoomMessa\
-ge",i)}else if(e==="$redirect"){let i=new RoomraftError("UNAVAILABLE","the room has moved to another server");this.#reconnect(i,resolveRedirect(t.address,this.address))}else e==="$timers"?this.
-#deadlines=new Map(Object.entries(t).map(([i,r])=>[i,Date.now()+r])):e==="$tick"?notify(this.#tickHandlers,...t):e==="$restored"?this.#requests.repeatAll():e==="$uncertain"&&this.
-#reportUncertain(withoutRequests(t.messages),"the room's server was lost")}#reportUncertain(e,t){e.length&&notify(this.#statusHandlers,this.#status,{error:new RoomraftError(
-"UNAVAILABLE",t),uncertain:e,unsent:[]})}#receiveBinary(e){let t=new Reader(e,this.#config);if(!t.isState)return this.#seen.addBinary(),this.#inbox.deliver(BINARY,e,!0);
-this.#moments.receive(t.isOwn,()=>{if(t.isOwn)return this.#setOwn(t.read(this.own).value);let{value:i,changes:r}=t.read(this.state);return this.#setState(i,r,i===r)})}#receiveMessage(e){
-let{type:t,data:i}=e;if(!this.#seen.add(e))return;if(t==="$response")return this.#requests.receive(i);if(t==="$own")return this.#moments.receive(!0,()=>this.#setOwn(updated(
-this.own,e,this.#config)));if(t==="$state")return this.#moments.receive(!1,()=>this.#setJsonState(e));if(this.#inbox.deliver(t,i,t[0]!=="$"||t===MISSED),t!=="$left")return;
-let r=new RoomraftError("REMOVED",i.reason,i.reason===UNFILLED?"unfilled":void 0);if(i.canReconnect)return this.#reconnect(r);if(!this.#hasEnded)return this.#finish(r);this.#settleFirstState(),
-this.#disconnect(),setTimeout(()=>this.#finish(r))}#setJsonState(e){let t=this.#setState(updated(this.state,e,this.#config),e.data,e.whole);return()=>{t(),this.
-#inbox.deliver("$state",e.data)}}#setState(e,t,i){return this.state=e,i&&this.own!==void 0&&(this.own=void 0,setTimeout(()=>this.own===void 0&&this.#setOwn(void 0)(),OWN_STATE_WAIT_MS)),
-this.#settleFirstState(),()=>notify(this.#stateHandlers,e,t)}#setOwn(e){return this.own=e,()=>{notify(this.#ownHandlers,e),this.#inbox.deliver("$own",e)}}async #takeSeat(e,t,i,r,a){
-this.#search=e;let{link:s,response:$,relayedPast:n}=await e.run(t,i,r,a);if(this.#relayedPast=n,this.#search=void 0,this.#status==="left")return giveUpSeat(s),s.close();
-this.#link=s,s.heartbeat.tolerance=this.#tolerance,this.#connectedAt=Date.now(),this.id=$.roomId,this.playerId=$.playerId,this.token=$.sessionToken,this.#hasEnded=!!$.ended,
-s.onEcho=p=>{this.#reportUncertain(toMessages(this.#outbox.onEcho(p,s)),"the room does not acknowledge messages")};let o=this.#outbox.resume($.handled,this.#linkToRoom);
-return this.#requests.repeatAll(),this.#setStatus("playing",void 0,o),s.listen((p,h)=>{this.#link===s&&(this.ping!==void 0&&(this.#tolerance=s.heartbeat.tolerance=1),this.
-#receive(p,h))},p=>this.#link===s&&this.#reconnect(p)),$}async #reconnect(e,t){if(this.#leaving&&this.#requests.isIdle)return this.#finish();if(!this.
-#link)return;let{url:i,isSilent:r,error:a}=this.#link;r&&(this.#tolerance=Math.min(this.#tolerance*2,4));let{addresses:s,capabilities:$}=this.#config;a&&s.onFailed(
-i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),o=!t&&Date.now()-this.#connectedAt<SHORT_LIVED_MS;if(this.#shortLivedCount=o?this.#shortLivedCount+1:0,this.#setStatus(
-"reconnecting",e,this.#disconnect()),this.status!=="reconnecting")return;let p=this.#search=new Search(this.#config,r?[i]:[],this.#relayedPast),h={remembers:!0,lastSend:this.
-#outbox.lastNumber,playerData:this.#playerData},v=this.token?{name:"ReconnectRoom",input:{sessionToken:this.token,...h,...$}}:{name:"JoinRoom",input:{roomId:this.id,watch:!0,playerData:this.
-#playerData,...$}},l=Date.now(),c=()=>globalThis.document?.hidden&&Date.now()-l<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await p.backOff(this.#shortLivedCount*1e3),await this.
-#takeSeat(p,v,n,RECONNECT_TIMEOUT_MS,c)}catch(u){this.#finish(u)}}#finish(e){if(this.#status!=="left"){for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(t,this.
-#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(e),this.#requests.giveUpAll(e?.message??"the player has left the room"),this.
-#setStatus("left",e,this.#disconnect().concat(this.#outbox.giveUp()),this.#outbox.drain())}}#disconnect(){let e=this.#link;return this.#link=void 0,
-this.#moments.reset(),e?.close(),e?this.#outbox.onClosed(e):[]}#setStatus(e,t,i=[],r=[]){this.#status=e,notify(this.#statusHandlers,e,{error:t,uncertain:withoutRequests(
-toMessages(i)),unsent:toMessages(r)})}#abandon(){this.#search?.abandon(),this.#search=void 0,this.#link&&giveUpSeat(this.#link),this.#finish()}#wake=()=>{
-this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){e.request("LeaveRoom",{}).catch(()=>{})}var RELOAD_KEY="roomraft seats",DISCARD_KEY="roomraft seats of a hidden page",
-KEPT_MAX=16,PRIVATE_ID=/^[^:]+-([A-Z2-9]{8})$/,ofPage;function keptSeats(){return ofPage??=new KeptSeats}function canKeepSeats(){try{return!!(globalThis.sessionStorage&&globalThis.addEventListener)}catch{
-return!1}}var KeptSeats=class{#seats=new Set;#inUse=new WeakSet;#givingUp;constructor(){try{let e=globalThis.sessionStorage,t=globalThis.document?.wasDiscarded,i=e.getItem(RELOAD_KEY)??
-(t?e.getItem(DISCARD_KEY):null);this.#store(RELOAD_KEY,!1),globalThis.addEventListener("pageshow",()=>this.#store(RELOAD_KEY,!1)),globalThis.addEventListener("pagehide",()=>this.#store(
-RELOAD_KEY,!0)),globalThis.addEventListener("visibilitychange",()=>this.#storeIfHidden()),this.#seats=new Set(JSON.parse(i??"[]")),this.#storeIfHidden()}catch{warn("keepSeat ne\
-eds sessionStorage")}}async take({urls:e,book:t,login:i,timeoutMs:r,call:a,signal:s,newSeat:$,resume:n,enter:o}){if(s&&(await s).aborted)return o();let p=d=>JSON.stringify([e,d]),h=[a,{code:normalized(
-a.roomId??"")}].map(p),v=()=>Array.from(this.#seats).filter(d=>!this.#inUse.has(d)&&h.some(f=>d.keys.includes(f)));i&&v().length&&await i.refresh(r);let l=v().find(d=>!i||(d.user??0)===
-i.user);$&&await(this.#givingUp=Promise.all([this.#givingUp,l&&this.#giveUp(l,n)]));let c=(l&&!$?await this.#resume(l,n):void 0)??await o(),u=Array.from(PRIVATE_ID.exec(
-c.id)??[],d=>p({code:normalized(d)}));return this.#add(c,{keys:u.concat(p(a),p({roomId:c.id})),token:c.token,team:c.team,user:i?.user,get memory(){return c[MEMORY]},get addresses(){return t.remember(
-c.address)}}),c}#add(e,t){this.#seats.add(t),this.#inUse.add(t),this.#storeIfHidden(),e.onStatus((i,{error:r})=>{i==="left"&&(isTemporary(r)?this.#inUse:this.#seats).
-delete(t),this.#storeIfHidden()})}async #resume(e,t){let i;this.#inUse.add(e);try{i=Object.assign(await t(e),{team:e.team})}catch(r){if(this.#inUse.delete(e),isTemporary(
-r))throw r}return this.#seats.delete(e),i}async #giveUp(e,t){this.#seats.delete(e),this.#storeIfHidden(),await t(e).then(i=>i.leave(),()=>{})}#storeIfHidden(){this.
-#store(DISCARD_KEY,globalThis.document?.hidden)}#store(e,t){try{if(globalThis.sessionStorage.removeItem(e),!t)return;let i=Array.from(this.#seats).slice(-KEPT_MAX),r=e===DISCARD_KEY?
-i.map(a=>({...a,memory:void 0})):i;globalThis.sessionStorage.setItem(e,JSON.stringify(r))}catch{}}};function normalized(e){return String(e).replace(/[\s\u2010-\u2015-]/g,"").toUpperCase()}var Login=class{token;#lastToken;constructor(e,t){
-this.token=typeof e=="function"?async()=>this.#lastToken=await e():e,this.#lastToken=typeof e=="string"?e:/[?&]token=([^&,]*)/.exec(`${t}`)?.[1]}get user(){return Array.from(userOf(this.
-#lastToken??"")).reduce((e,t)=>(e*31+t.charCodeAt(0))%(2**47-115),0)}async refresh(e){let{token:t}=this;if(typeof t!="function")return;let i=()=>{};await new Promise(r=>{i=countdown(e,()=>r(void 0)),
-Promise.resolve(t()).then(r,r)}),i()}};function userOf(e){try{let{iss:t,sub:i}=JSON.parse(globalThis.atob(e.split(".")[1].replace(/-/g,"+").replace(/_/g,"/")));return i===void 0?e:`${t} ${i}`}catch{return String(
-e)}}var WATCH_OPTIONS=["playerData"],JOIN_OPTIONS=WATCH_OPTIONS.concat("signal","newSeat"),CREATE_OPTIONS=JOIN_OPTIONS.concat("options","metadata","private","preferredServerId","place","roundTrips"),MATCH_OPTIONS=JOIN_OPTIONS.
+let e=()=>this.#finish(failure("TIMEOUT","the room did not send its state")),t=countdown(this.#config.timeoutMs,e,()=>this.#link?.heartbeat.isTransferring),i=await this.#firstState;
+if(t(),i)throw i}#receive(e,t){if(this.#rollbacks.observe(e,t),this.#moments.observe(e),e===BINARY)this.#receiveBinary(t);else if(e==="RoomMessage")this.#receiveMessage(
+t);else if(e==="$recent"){this.#seen.catchUp(t,!this.token)&&this.#inbox.deliver(MISSED,{},!0);for(let i of t.messages??[])this.#receive("RoomMessage",i)}else if(e==="$redirect"){
+let i=failure("UNAVAILABLE","the room has moved to another server");this.#reconnect(i,resolveRedirect(t.address,this.address))}else e==="$timers"?this.#deadlines=new Map(Object.entries(
+t).map(([i,r])=>[i,Date.now()+r])):e==="$tick"?notify(this.#tickHandlers,...t):e==="$restored"?this.#requests.repeatAll():e==="$uncertain"&&this.#reportUncertain(withoutRequests(
+t.messages),"the room's server was lost")}#reportUncertain(e,t){e.length&&notify(this.#statusHandlers,this.#status,{error:failure("UNAVAILABLE",t),uncertain:e,unsent:[]})}#receiveBinary(e){
+let t=new Reader(e,this.#config);if(!t.isState)return this.#seen.addBinary(),this.#inbox.deliver(BINARY,e,!0);this.#moments.receive(t.isOwn,()=>{if(t.isOwn)return this.
+#setOwn(t.read(this.own).value);let{value:i,changes:r}=t.read(this.state);return this.#setState(i,r,i===r)})}#receiveMessage(e){let{type:t,data:i}=e;if(!this.#seen.add(
+e))return;if(t==="$response")return this.#requests.receive(i);if(t==="$own")return this.#moments.receive(!0,()=>this.#setOwn(updated(this.own,e,this.#config)));if(t==="\
+$state")return this.#moments.receive(!1,()=>this.#setJsonState(e));if(this.#inbox.deliver(t,i,t[0]!=="$"||t===MISSED),t!=="$left")return;let r=removal(i.reason);if(i.canReconnect)
+return this.#reconnect(r);if(!this.#hasEnded)return this.#finish(r);this.#settleFirstState(),this.#disconnect(),setTimeout(()=>this.#finish(r))}#setJsonState(e){
+let t=this.#setState(updated(this.state,e,this.#config),e.data,e.whole);return()=>{t(),this.#inbox.deliver("$state",e.data)}}#setState(e,t,i){return this.state=e,i&&this.
+own!==void 0&&(this.own=void 0,setTimeout(()=>this.own===void 0&&this.#setOwn(void 0)(),OWN_STATE_WAIT_MS)),this.#settleFirstState(),()=>notify(this.#stateHandlers,e,t)}#setOwn(e){
+return this.own=e,()=>{notify(this.#ownHandlers,e),this.#inbox.deliver("$own",e)}}async #takeSeat(e,t,i,r,a){this.#search=e;let{link:s,response:$,relayedPast:n}=await e.
+run(t,i,r,a);if(this.#relayedPast=n,this.#search=void 0,this.#status==="left")return giveUpSeat(s),s.close();this.#link=s,s.heartbeat.tolerance=this.#tolerance,
+this.#connectedAt=Date.now(),this.id=$.roomId,this.playerId=$.playerId,this.token=$.sessionToken,this.#hasEnded=!!$.ended,s.onEcho=p=>{this.#reportUncertain(toMessages(this.#outbox.
+onEcho(p,s)),"the room does not acknowledge messages")};let o=this.#outbox.resume($.handled,this.#linkToRoom);return this.#requests.repeatAll(),this.#setStatus("playing",
+void 0,o),s.listen((p,h)=>{this.#link===s&&(this.ping!==void 0&&(this.#tolerance=s.heartbeat.tolerance=1),this.#receive(p,h))},p=>this.#link===s&&this.#reconnect(
+p)),$}async #reconnect(e,t){if(this.#leaving&&this.#requests.isIdle)return this.#finish();if(!this.#link)return;let{url:i,isSilent:r,error:a}=this.#link;
+r&&(this.#tolerance=Math.min(this.#tolerance*2,4));let{addresses:s,capabilities:$}=this.#config;a&&s.onFailed(i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),
+o=!t&&Date.now()-this.#connectedAt<SHORT_LIVED_MS;if(this.#shortLivedCount=o?this.#shortLivedCount+1:0,this.#setStatus("reconnecting",e,this.#disconnect()),this.
+status!=="reconnecting")return;let p=this.#search=new Search(this.#config,r?[i]:[],this.#relayedPast),h={remembers:!0,lastSend:this.#outbox.lastNumber,playerData:this.#playerData},
+v=this.token?{name:"ReconnectRoom",input:{sessionToken:this.token,...h,...$}}:{name:"JoinRoom",input:{roomId:this.id,watch:!0,playerData:this.#playerData,...$}},l=Date.now(),u=()=>globalThis.document?.
+hidden&&Date.now()-l<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await p.backOff(this.#shortLivedCount*1e3),await this.#takeSeat(p,v,n,RECONNECT_TIMEOUT_MS,u)}catch(f){this.#finish(
+f)}}#finish(e){if(this.#status!=="left"){for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.
+id,e),this.#settleFirstState(e),this.#requests.giveUpAll(e?.detail??"the player has left the room"),this.#setStatus("left",e,this.#disconnect().concat(this.#outbox.
+giveUp()),this.#outbox.drain())}}#disconnect(){let e=this.#link;return this.#link=void 0,this.#moments.reset(),e?.close(),e?this.#outbox.onClosed(e):[]}#setStatus(e,t,i=[],r=[]){
+this.#status=e,notify(this.#statusHandlers,e,{error:t,uncertain:withoutRequests(toMessages(i)),unsent:toMessages(r)})}#abandon(){this.#search?.abandon(),this.#search=
+void 0,this.#link&&giveUpSeat(this.#link),this.#finish()}#wake=()=>{this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){e.request("LeaveRo\
+om",{}).catch(()=>{})}var RELOAD_KEY="roomraft seats",DISCARD_KEY="roomraft seats of a hidden page",KEPT_MAX=16,PRIVATE_ID=/^[^:]+-([A-Z2-9]{8})$/,ofPage;function keptSeats(){return ofPage??=new KeptSeats}
+function canKeepSeats(){try{return!!(globalThis.sessionStorage&&globalThis.addEventListener)}catch{return!1}}var KeptSeats=class{#seats=new Set;#inUse=new WeakSet;#givingUp;constructor(){
+try{let e=globalThis.sessionStorage,t=globalThis.document?.wasDiscarded,i=e.getItem(RELOAD_KEY)??(t?e.getItem(DISCARD_KEY):null);this.#store(RELOAD_KEY,!1),globalThis.addEventListener("pagesho\
+w",()=>this.#store(RELOAD_KEY,!1)),globalThis.addEventListener("pagehide",()=>this.#store(RELOAD_KEY,!0)),globalThis.addEventListener("visibilitychange",()=>this.#storeIfHidden()),
+this.#seats=new Set(JSON.parse(i??"[]")),this.#storeIfHidden()}catch{warn("keepSeat needs sessionStorage")}}async take({urls:e,book:t,login:i,timeoutMs:r,call:a,signal:s,newSeat:$,seatName:n,
+resume:o,enter:p}){if(s&&(await s).aborted)return p();let h=d=>JSON.stringify([e,d]),v=[a,{code:normalized(a.roomId??"")}].map(h),l=!$&&namedSeat(n)||[],u=()=>Array.from(this.#seats).concat(l).
+filter(d=>!this.#inUse.has(d)&&v.some(w=>d.keys.includes(w)));i&&u().length&&await i.refresh(r);let f=u().find(d=>!i||(d.user??0)===i.user);$&&await(this.#givingUp=Promise.all([this.#givingUp,
+f&&this.#giveUp(f,o)]));let c=(f&&!$?await this.#resume(f,o):void 0)??await p(),m={keys:Array.from(PRIVATE_ID.exec(c.id)??[],d=>h({code:normalized(d)})).concat(h(a),h({roomId:c.id})),token:c.
+token,team:c.team,user:i?.user};return storeNamedSeat(n,m),this.#add(c,{...m,get memory(){return c[MEMORY]},get addresses(){return t.remember(c.address)}}),c}#add(e,t){this.#seats.
+add(t),this.#inUse.add(t),this.#storeIfHidden(),e.onStatus((i,{error:r})=>{i==="left"&&(isTemporary(r)?this.#inUse:this.#seats).delete(t),this.#storeIfHidden()})}async #resume(e,t){
+let i;this.#inUse.add(e);try{i=Object.assign(await t(e),{team:e.team})}catch(r){if(this.#inUse.delete(e),isTemporary(r))throw r}return this.#seats.delete(e),i}async #giveUp(e,t){
+this.#seats.delete(e),this.#storeIfHidden(),await t(e).then(i=>i.leave(),()=>{})}#storeIfHidden(){this.#store(DISCARD_KEY,globalThis.document?.hidden)}#store(e,t){
+try{if(globalThis.sessionStorage.removeItem(e),!t)return;let i=Array.from(this.#seats).slice(-KEPT_MAX),r=e===DISCARD_KEY?i.map(a=>({...a,memory:void 0})):i;globalThis.sessionStorage.setItem(e,
+JSON.stringify(r))}catch{}}};function normalized(e){return String(e).replace(/[\s\u2010-\u2015-]/g,"").toUpperCase()}var Login=class{token;#lastToken;constructor(e,t){this.token=typeof e=="fun\
+ction"?async()=>this.#lastToken=await e():e,this.#lastToken=typeof e=="string"?e:/[?&]token=([^&,]*)/.exec(`${t}`)?.[1]}get user(){return Array.from(userOf(this.#lastToken??"")).
+reduce((e,t)=>(e*31+t.charCodeAt(0))%(2**47-115),0)}async refresh(e){let{token:t}=this;if(typeof t!="function")return;let i=()=>{};await new Promise(r=>{i=countdown(e,()=>r(void 0)),Promise.resolve(t()).
+then(r,r)}),i()}};function userOf(e){try{let{iss:t,sub:i}=JSON.parse(globalThis.atob(e.split(".")[1].replace(/-/g,"+").replace(/_/g,"/")));return i===void 0?e:`${t} ${i}`}catch{return String(e)}}var WATCH_OPTIONS=[
+"playerData"],JOIN_OPTIONS=WATCH_OPTIONS.concat("signal","newSeat","seatName"),CREATE_OPTIONS=JOIN_OPTIONS.concat("options","metadata","private","preferredServerId","place","roundTrips"),MATCH_OPTIONS=JOIN_OPTIONS.
 concat("skill","region","roundTrips","attributes","party","onWait");function checkOptions(e,t){for(let[i,r]of Object.entries(e))if(!(r===void 0||t.includes(i)))throw new TypeError(`there is no option \
 "${i}", only ${t.join(", ")}: put your own fields into playerData`)}var PastMatches=class{roomIds;#waits=[];add(e){this.roomIds=(this.roomIds??[]).filter(t=>t!==e).concat(e).slice(-8)}keepWait(e,t){
 this.#waits=this.#waits.concat({queue:e,resume:t}).slice(-8)}takeWait(e){let t=this.#waits.findIndex(i=>i.queue===e);return t<0?void 0:this.#waits.splice(t,1)[0].resume}},
@@ -232,14 +234,14 @@ return!1;let i=await answersHttp(e);return i===void 0&&this.#failedAt.delete(e),
 AbortController,r=setTimeout(()=>i.abort(),PROBE_TIMEOUT_MS);try{return(await globalThis.fetch(t,{method:"HEAD",cache:"no-store",signal:i.signal})).ok}catch{return i.signal.aborted?void 0:!1}finally{clearTimeout(
 r)}}var RoomList=class{#config;#call;#handler;#rooms=new Map;#search;#link;#isStopped=!1;constructor(e,t,i){this.#config=e,this.#call=
 {name:"WatchRooms",input:{...t,addresses:!0}},this.#handler=i}async start(){return await this.#connect(),new Promise((e,t)=>{let{timeoutMs:i}=this.#config,r=countdown(i,()=>{this.
-#stop(),t(new RoomraftError("TIMEOUT",`no server sent the list within ${i/1e3} s`))},()=>!this.#link?.error&&this.#link?.heartbeat.isTransferring);this.#follow(()=>{r(),
-e(()=>this.#stop())})})}#stop(){this.#isStopped=!0,this.#search?.stop()}async #connect(){let{addresses:e,timeoutMs:t}=this.#config;this.#link=void 0,
-this.#search=new Search(this.#config),this.#link=(await this.#search.run(this.#call,e.ordered(),t)).link}async #follow(e){for(let t=Date.now();!this.#isStopped;){
-let i=this.#link;i&&(await this.#read(i,e),this.#config.addresses.onFailed(i.url),t=Date.now()),this.#isStopped||await this.#search?.backOff(Date.now()-t),this.
-#isStopped||await this.#connect().catch(()=>{})}}#read(e,t){return new Promise(i=>{e.listen((r,a)=>{if(r==="$rooms"){if(a.stale)return e.close();this.#apply(a),t()}},i)})}#apply({
-whole:e,rooms:t,removed:i=[],positions:r}){e&&this.#rooms.clear();for(let a of i)this.#rooms.delete(a);for(let a of t)this.#rooms.set(a.roomId,a);if(r){let a=new Set(t),s=Array.
-from(this.#rooms.values()).filter($=>!a.has($));t.forEach(($,n)=>s.splice(r[n],0,$)),this.#rooms=new Map(s.map($=>[$.roomId,$]))}notify([this.#handler],Array.from(this.#rooms.
-values()))}},REQUEUE_TIMEOUT_MS=6e4,SEAT_LOST_OUTAGE_MS=4e3,LINGER_MS=1e3,Ticket=class{#config;#input;#playerData;#key;#onWait;#signal;#resume;#search;#link;#replaced;#joining;#caller;constructor(e,t,i){
+#stop(),t(failure("TIMEOUT",`no server sent the list within ${i/1e3} s`))},()=>!this.#link?.error&&this.#link?.heartbeat.isTransferring);this.#follow(()=>{r(),e(()=>this.
+#stop())})})}#stop(){this.#isStopped=!0,this.#search?.stop()}async #connect(){let{addresses:e,timeoutMs:t}=this.#config;this.#link=void 0,this.#search=
+new Search(this.#config),this.#link=(await this.#search.run(this.#call,e.ordered(),t)).link}async #follow(e){for(let t=Date.now();!this.#isStopped;){let i=this.
+#link;i&&(await this.#read(i,e),this.#config.addresses.onFailed(i.url),t=Date.now()),this.#isStopped||await this.#search?.backOff(Date.now()-t),this.#isStopped||
+await this.#connect().catch(()=>{})}}#read(e,t){return new Promise(i=>{e.listen((r,a)=>{if(r==="$rooms"){if(a.stale)return e.close();this.#apply(a),t()}},i)})}#apply({whole:e,
+rooms:t,removed:i=[],positions:r}){e&&this.#rooms.clear();for(let a of i)this.#rooms.delete(a);for(let a of t)this.#rooms.set(a.roomId,a);if(r){let a=new Set(t),s=Array.from(this.
+#rooms.values()).filter($=>!a.has($));t.forEach(($,n)=>s.splice(r[n],0,$)),this.#rooms=new Map(s.map($=>[$.roomId,$]))}notify([this.#handler],Array.from(this.#rooms.values()))}},
+REQUEUE_TIMEOUT_MS=6e4,SEAT_LOST_OUTAGE_MS=4e3,LINGER_MS=1e3,Ticket=class{#config;#input;#playerData;#key;#onWait;#signal;#resume;#search;#link;#replaced;#joining;#caller;constructor(e,t,i){
 this.#config=e,this.#input=t,this.#playerData=i,this.#key=e.singleSearches&&JSON.stringify([t,i])}static async findMatch(e,t,{playerData:i,onWait:r,signal:a,...s}){let $=new this(
 e,{queue:t,...s},i),n=$.#others().find(o=>o.#key===$.#key&&!o.#isEnded&&!a?.aborted)??$;return n.#signal?.removeEventListener("abort",n.#stop),n.#caller?.
 reject(replaced()),n.#onWait=r,n.#signal=a,a?.addEventListener("abort",n.#stop),new Promise((o,p)=>{n.#caller={resolve:o,reject:p},n===$&&$.#run().then(h=>$.#caller?.
@@ -251,33 +253,38 @@ removeEventListener("abort",this.#stop)}}get #isEnded(){return this.#replaced||t
 ()=>{}),this.#search?.stop()};#others(){return Array.from(this.#config.singleSearches??[]).filter(e=>e!==this)}#replaceOthers(e){for(let t of this.#others().filter(
 i=>!e||i.#input.queue===e))t.#replaced=replaced(),t.#stop()}#throwIfAborted(){if(this.#replaced)throw this.#replaced;throwIfAborted(this.#signal)}async #wait(e,t){
 let{addresses:i,pastMatches:r}=this.#config,a={name:"FindMatch",input:{...this.#input,addresses:!0,reasons:!0,resume:this.#resume,formerRooms:r.roomIds}},{link:s}=await e.run(a,
-i.ordered(),t);this.#link=s;let $=await new Promise((n,o)=>{let p=(h,v)=>{if(h==="$match"&&n(v),h==="$unmatched"&&o(new RoomraftError(v.code,v.message,v.reason)),h!=="$waiting")return;let{resume:l=this.
-#resume,...c}=v;this.#resume=l,this.#onWait&&notify([this.#onWait],c)};s.listen(p,()=>n(void 0))});return!$&&!this.#isEnded&&i.onFailed(s.url),$}async #join({
+i.ordered(),t);this.#link=s;let $=await new Promise((n,o)=>{let p=(h,v)=>{if(h==="$match"&&n(v),h==="$unmatched"&&o(failure(v.code,v.message,v.reason)),h!=="$waiting")return;let{resume:l=this.
+#resume,...u}=v;this.#resume=l,this.#onWait&&notify([this.#onWait],u)};s.listen(p,()=>n(void 0))});return!$&&!this.#isEnded&&i.onFailed(s.url),$}async #join({
 roomId:e,reservation:t,team:i}){let{capabilities:r,pastMatches:a,singleSearches:s}=this.#config,$={roomId:e,reservation:t,playerData:this.#playerData,...r},n=(v,l)=>{a.add(v),l?.reason===
 "unfilled"&&a.keepWait(this.#input.queue,this.#resume)},o=Room.enter(this.#config,{name:"JoinRoom",input:$},{onEnd:n}).then(v=>(this.#isEnded||this.#replaceOthers(),
 v)),p=setTimeout(()=>this.#link?.close(),LINGER_MS);this.#joining=o.catch(()=>{}).then(()=>{clearTimeout(p),this.#link?.close(),this.#joining=void 0});let h=await o.catch(
 v=>{if(!(v.code==="NOT_FOUND"||isTemporary(v)))throw a.add(e),v});if(h){if(s&&a.add(e),!this.#isEnded)return Object.assign(h,{team:i});await h.leave()}}};function replaced(){return new RoomraftError(
-"INVALID_REQUEST","another search of this client has replaced this one","replaced")}var CAPABILITIES={reservations:!0,compactState:!0,addresses:!0,reasons:!0,counts:!0},DEFAULT_TIMEOUT_MS=1e4;function createClient(e,t={}){
-return new Client(e,t)}var Client=class{#config;#warnedFilters=new Set;#keptSeats;#urls;#login;constructor(e,t={}){let{WebSocket:i=globalThis.WebSocket,token:r,
-timeoutMs:a=DEFAULT_TIMEOUT_MS}=t,s=[e??[]].flat().map(resolveAddress);if(!s.length)throw new TypeError("a Client needs the address of a server, such as wss://play.example.com");if(!i)throw new TypeError(
-"there is no WebSocket here: pass a class, as in new Client(address, { WebSocket })");if(!(a>0))throw new TypeError("timeoutMs must be a positive number");let $=Math.max(a,DEFAULT_TIMEOUT_MS),n=i===globalThis.
-WebSocket&&/Firefox\//.test(globalThis.navigator?.userAgent),o=n?new Probe:void 0;(t.keepSeat??canKeepSeats())&&(this.#keptSeats=keptSeats()),this.#keptSeats&&!t.keepSeat&&(this.#login=
-new Login(r,s)),this.#urls=s.map(withoutQuery);let p=new AddressBook(s),{immutableState:h=!0,freezeState:v=h,listShifts:l=!0,keepMessages:c=!0,singleSearch:u=!0}=t,d={pastMatches:new PastMatches,
-singleSearches:u?new Set:void 0},f={...CAPABILITIES,listShifts:l?!0:void 0},m={immutableState:h||v,freezeState:v,keepMessages:c,capabilities:f};this.#config={Socket:i,token:this.#login?.
-token??r,addresses:p,...m,timeoutMs:a,attemptMs:$,handshakeMs:0,isFirefox:n,probe:o,...d}}get[Symbol.toStringTag](){return"Client"}joinOrCreate(e,t={}){return this.#joinByType({roomType:e},t)}create(e,t={}){
-return this.#joinByType({create:e},{...t,newSeat:t.newSeat??!0})}async join(e,t={}){return checkOptions(t,JOIN_OPTIONS),this.#join({roomId:e,playerData:t.playerData},t)}async joinNamed(e,t,i={}){
-return checkOptions(i,JOIN_OPTIONS),this.#join({roomType:e,roomKey:t??"",playerData:i.playerData},i)}async watch(e,t={}){return checkOptions(t,WATCH_OPTIONS),this.#join({roomId:e,watch:!0,
-playerData:t.playerData})}async findMatch(e,t={}){checkOptions(t,MATCH_OPTIONS);let{newSeat:i,onWait:r,signal:a,...s}=t,$={...copyOf(s),onWait:r,signal:a};return this.#keep({queue:e},()=>Ticket.
-findMatch(this.#config,e,$),{signal:a,newSeat:i})}reconnect(e){return this.#reconnect(e)}async list(e={}){this.#checkFilter(e?.metadata);let t=e?.limit??1/0,i=new Map;for(let r=copyOf(
-e);;){let{rooms:a,nextOffset:s}=await this.#request("ListRooms",r);for(let $ of a)i.set($.roomId,$);if(!s||i.size>=t)return Array.from(i.values());r={...r,offset:s,limit:e?.limit&&t-i.size}}}watchRooms(e,t){
-if(typeof t!="function")throw new TypeError("watchRooms takes a query and a function: watchRooms({ type }, (rooms) => \u2026)");return this.#checkFilter(e?.metadata),new RoomList(this.#config,
-copyOf(e??{}),t).start()}info(e){return this.#request("GetRoomInfo",{roomId:e})}#reconnect(e,t){let{addresses:i,capabilities:r,pastMatches:a}=this.#config,s=t?.memory,$={name:"\
-ReconnectRoom",input:{sessionToken:e,...r,...s&&{remembers:!0,playerData:s.playerData}},mayBeReserved:!t},n=t&&i.recall(t.addresses??[]);return Room.enter(this.#config,$,{onEnd:o=>a.add(o),urls:n,
-kept:t})}async #joinByType(e,t){checkOptions(t,CREATE_OPTIONS);let{metadata:i,signal:r,newSeat:a,...s}=t;return this.#checkFilter(i),this.#join({...e,...s,query:i&&{metadata:i}},
-{signal:r,newSeat:a})}#join(e,{signal:t,newSeat:i}={}){let r=copyOf(e),a=()=>Room.enter(this.#config,{name:"JoinRoom",input:{...r,...this.#config.capabilities}},{signal:t});return r.
-watch?a():this.#keep({...r,playerData:void 0,options:void 0},a,{signal:t,newSeat:i})}#keep(e,t,{signal:i,newSeat:r}){let{addresses:a,timeoutMs:s}=this.#config,$=async n=>{let o=await this.
-#reconnect(n.token,n);if(!i?.aborted)return o;throw await o.leave(),i.reason};return this.#keptSeats?.take({urls:this.#urls,book:a,login:this.#login,timeoutMs:s,call:e,
-signal:i,newSeat:r,resume:$,enter:t})??t()}async #request(e,t){let{addresses:i,timeoutMs:r}=this.#config,{link:a,response:s}=await new Search(this.#config).run({name:e,input:t},
-i.ordered(),r);return a.close(),s}#checkFilter(e){for(let[t,i]of Object.entries(e??{}))i!==void 0||this.#warnedFilters.has(t)||(this.#warnedFilters.add(t),warn(`the filter meta\
-data.${t} is undefined, so it matches every room`))}};function copyOf(e){return JSON.parse(toJson(e))}
-export { Client, RoomraftError, createClient };
+"INVALID_REQUEST","another search of this client has replaced this one","replaced")}var RECONNECT_NOTICE_MS=1e3,STYLE="position:fixed;left:0;right:0;bottom:0;z-index:2147483647;padding:.8em;text-align\
+:center;font:16px system-ui,sans-serif;color:#fff;background:#8c1d18";function showStatus(e){let{document:t,location:i}=globalThis,r=Object.assign(t.createElement("div"),{className:"roomraft-status"});
+r.setAttribute("role","alert"),r.style.cssText=STYLE;let a=Object.assign(t.createElement("button"),{textContent:"Return",onclick:()=>i.reload()});a.style.cssText="font:inherit;margin-left:1em";let s,$=()=>{
+clearTimeout(s),r.remove()},n=(...p)=>{r.replaceChildren(...p),t.body.append(r)},o=e.onStatus((p,{error:h})=>{$(),p==="reconnecting"&&(s=setTimeout(()=>n("Reconnecting \u2026"),RECONNECT_NOTICE_MS)),p===
+"left"&&h&&n(isTemporary(h)?"You are offline.":h.message,a)});return()=>{o(),$()}}var CAPABILITIES={reservations:!0,compactState:!0,addresses:!0,reasons:!0,counts:!0},DEFAULT_TIMEOUT_MS=1e4,INVITATION=/^\s*https?:\/\/[^#]*#(\S+)\s*$/i;
+function createClient(e,t={}){return new Client(e,t)}var Client=class{#config;#warnedFilters=new Set;#keptSeats;#urls;#login;constructor(e,t={}){let{WebSocket:i=globalThis.
+WebSocket,token:r,timeoutMs:a=DEFAULT_TIMEOUT_MS}=t,s=[e??[]].flat().map(resolveAddress);if(!s.length)throw new TypeError("a Client needs the address of a server, such as wss://play.example.com");if(!i)
+throw new TypeError("there is no WebSocket here: pass a class, as in new Client(address, { WebSocket })");if(!(a>0))throw new TypeError("timeoutMs must be a positive number");let $=Math.max(a,DEFAULT_TIMEOUT_MS),
+n=i===globalThis.WebSocket&&/Firefox\//.test(globalThis.navigator?.userAgent),o=n?new Probe:void 0;(t.keepSeat??canKeepSeats())&&(this.#keptSeats=keptSeats()),this.#keptSeats&&!t.keepSeat&&
+(this.#login=new Login(r,s)),this.#urls=s.map(withoutQuery);let p=new AddressBook(s),{immutableState:h=!0,freezeState:v=h,listShifts:l=!0,keepMessages:u=!0,singleSearch:f=!0}=t,c={pastMatches:new PastMatches,
+singleSearches:f?new Set:void 0},m={...CAPABILITIES,listShifts:l?!0:void 0},d={immutableState:h||v,freezeState:v,keepMessages:u,capabilities:m};this.#config={Socket:i,token:this.#login?.
+token??r,addresses:p,...d,timeoutMs:a,attemptMs:$,handshakeMs:0,isFirefox:n,probe:o,...c}}get[Symbol.toStringTag](){return"Client"}joinOrCreate(e,t={}){return this.#joinByType({roomType:e},t)}create(e,t={}){
+return this.#joinByType({create:e},{...t,newSeat:t.newSeat??!0})}async join(e,t={}){return checkOptions(t,JOIN_OPTIONS),this.#join({roomId:INVITATION.exec(e)?.[1]??e,playerData:t.playerData},
+t)}async joinNamed(e,t,i={}){return checkOptions(i,JOIN_OPTIONS),this.#join({roomType:e,roomKey:t??"",playerData:i.playerData},i)}async watch(e,t={}){return checkOptions(t,WATCH_OPTIONS),this.
+#join({roomId:e,watch:!0,playerData:t.playerData})}async findMatch(e,t={}){checkOptions(t,MATCH_OPTIONS);let{newSeat:i,seatName:r,onWait:a,signal:s,...$}=t,n={...copyOf($),onWait:a,signal:s};return this.
+#keep({queue:e},()=>Ticket.findMatch(this.#config,e,n),{signal:s,newSeat:i,seatName:r})}reconnect(e){return this.#reconnect(e)}async list(e={}){this.#checkFilter(e?.metadata);
+let t=e?.limit??1/0,i=new Map;for(let r=copyOf(e);;){let{rooms:a,nextOffset:s}=await this.#request("ListRooms",r);for(let $ of a)i.set($.roomId,$);if(!s||i.size>=t)return Array.from(i.values());
+r={...r,offset:s,limit:e?.limit&&t-i.size}}}watchRooms(e,t){if(typeof t!="function")throw new TypeError("watchRooms takes a query and a function: watchRooms({ type }, (rooms) => \u2026)");return this.
+#checkFilter(e?.metadata),new RoomList(this.#config,copyOf(e??{}),t).start()}info(e){return this.#request("GetRoomInfo",{roomId:e})}#reconnect(e,t){let{addresses:i,capabilities:r,
+pastMatches:a}=this.#config,s=t?.memory,$={name:"ReconnectRoom",input:{sessionToken:e,...r,...s&&{remembers:!0,playerData:s.playerData}},mayBeReserved:!t},n=t&&i.recall(t.addresses??[]);return Room.
+enter(this.#config,$,{onEnd:o=>a.add(o),urls:n,kept:t})}async #joinByType(e,t){checkOptions(t,CREATE_OPTIONS);let{metadata:i,signal:r,newSeat:a,seatName:s,...$}=t;return this.#checkFilter(
+i),this.#join({...e,...$,query:i&&{metadata:i}},{signal:r,newSeat:a,seatName:s})}#join(e,{signal:t,newSeat:i,seatName:r}={}){let a=copyOf(e),s=()=>Room.enter(this.#config,{name:"\
+JoinRoom",input:{...a,...this.#config.capabilities}},{signal:t});return a.watch?s():this.#keep({...a,playerData:void 0,options:void 0},s,{signal:t,newSeat:i,seatName:r})}#keep(e,t,{
+signal:i,newSeat:r,seatName:a}){let{addresses:s,timeoutMs:$}=this.#config,n=async o=>{let p=await this.#reconnect(o.token,o);if(!i?.aborted)return p;throw await p.leave(),i.reason};return this.
+#keptSeats?.take({urls:this.#urls,book:s,login:this.#login,timeoutMs:$,call:e,signal:i,newSeat:r,seatName:a,resume:n,enter:t})??t()}async #request(e,t){let{addresses:i,
+timeoutMs:r}=this.#config,{link:a,response:s}=await new Search(this.#config).run({name:e,input:t},i.ordered(),r);return a.close(),s}#checkFilter(e){for(let[t,i]of Object.entries(
+e??{}))i!==void 0||this.#warnedFilters.has(t)||(this.#warnedFilters.add(t),warn(`the filter metadata.${t} is undefined, so it matches every room`))}};function copyOf(e){return JSON.parse(
+toJson(e))}
+export { Client, RoomraftError, createClient, showStatus };

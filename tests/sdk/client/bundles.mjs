@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs"
 import { test } from "node:test"
 
 const SCRIPTS = [
-  ["roomraft.js", ["Client", "RoomraftError", "createClient"], "#takeSeat(", "resolveAddress"],
+  ["roomraft.js", ["Client", "RoomraftError", "createClient", "showStatus"], "#takeSeat(", "resolveAddress"],
   ["roomraft-steps.js", ["checkSteps", "interpolate", "predict", "serverClock"], "#warnsAt", "blend"],
 ]
 

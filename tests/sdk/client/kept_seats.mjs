@@ -309,3 +309,21 @@ test("createClient does not warn where sessionStorage is blocked", async () => {
   await tab.network.run(tab.module.createClient("a").joinOrCreate("arena"))
   assert.deepEqual(tab.network.warnings, [])
 })
+
+test("a named seat outlives its tab, but only for the same name and user", async (context) => {
+  globalThis.localStorage = {}
+  context.after(() => delete globalThis.localStorage)
+  const tab = new Tab()
+  const inNewTab = async (options, token) => {
+    await tab.load("close")
+    return tab.player((client) => client.joinOrCreate("arena", options), "a", { token })
+  }
+  assert.equal(await inNewTab({ seatName: "ada" }), "p1")
+  assert.equal(await inNewTab({ seatName: "ben" }), "p2")
+  assert.equal(await inNewTab({}), "p3")
+  assert.equal(await inNewTab({ seatName: "ada" }), "p1")
+  assert.equal(await inNewTab({ seatName: "ben" }, "a login"), "p4")
+  assert.equal(await inNewTab({ seatName: "ada", newSeat: true }), "p5")
+  tab.seated.delete("p5")
+  assert.equal(await inNewTab({ seatName: "ada" }), "p6")
+})

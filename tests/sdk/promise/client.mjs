@@ -16,7 +16,7 @@ await obey({
     room.onMessage("*", (data, type) => heard.push([type, data]))
     room.onStatus((status, { error, uncertain, unsent }) => {
       givenBack.push(...[...uncertain, ...unsent].map(({ type }) => type))
-      if (status === "left") reason = error.message
+      if (status === "left") reason = error.detail
     })
   },
   send: ({ type, data }) => assert(room.send(type, data)),

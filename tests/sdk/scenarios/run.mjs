@@ -20,7 +20,7 @@ function matches(pattern, value) {
 }
 
 const named = ({ type, data }) => ({ name: type, data })
-const failure = ({ name, code, message, reason }) => ({ name: name === "AbortError" ? "CANCELLED" : code, message, reason })
+const failure = ({ name, code, message, detail = message, reason }) => ({ name: name === "AbortError" ? "CANCELLED" : code, message: detail, reason })
 
 class Run {
   seen = { results: {} }

@@ -22,11 +22,12 @@ import { Search } from "./search.js"
 import { Ticket } from "./ticket.js"
 
 export { RoomraftError } from "./error.js"
+export { showStatus } from "./status_bar.js"
 
 /** @typedef {import("roomraft").Client} PublicClient */
 /** @typedef {import("roomraft").ClientOptions} ClientOptions */
 /** @typedef {import("./kept_seats.js").KeptSeat} KeptSeat */
-/** @typedef {Pick<import("roomraft").JoinOptions, "signal" | "newSeat">} SeatOptions */
+/** @typedef {Pick<import("roomraft").JoinOptions, "signal" | "newSeat" | "seatName">} SeatOptions */
 /**
  * What the rooms and searches of one client share.
  * @typedef {object} Config
@@ -48,6 +49,8 @@ export { RoomraftError } from "./error.js"
 
 const CAPABILITIES = { reservations: true, compactState: true, addresses: true, reasons: true, counts: true }
 const DEFAULT_TIMEOUT_MS = 10_000
+/** Players paste an invitation where a page asks for its code. */
+const INVITATION = /^\s*https?:\/\/[^#]*#(\S+)\s*$/i
 
 /** @param {string | readonly string[]} addresses @param {ClientOptions} options */
 export function createClient(addresses, options = {}) {
@@ -105,7 +108,7 @@ export class Client {
   /** @type {PublicClient["join"]} */
   async join(roomId, options = {}) {
     checkOptions(options, JOIN_OPTIONS)
-    return this.#join({ roomId, playerData: options.playerData }, options)
+    return this.#join({ roomId: INVITATION.exec(roomId)?.[1] ?? roomId, playerData: options.playerData }, options)
   }
 
   /** @type {PublicClient["joinNamed"]} */
@@ -124,9 +127,9 @@ export class Client {
   /** @type {PublicClient["findMatch"]} */
   async findMatch(queue, options = {}) {
     checkOptions(options, MATCH_OPTIONS)
-    const { newSeat, onWait, signal, ...input } = options
+    const { newSeat, seatName, onWait, signal, ...input } = options
     const rest = { ...copyOf(input), onWait, signal }
-    return this.#keep({ queue }, () => Ticket.findMatch(this.#config, queue, rest), { signal, newSeat })
+    return this.#keep({ queue }, () => Ticket.findMatch(this.#config, queue, rest), { signal, newSeat, seatName })
   }
 
   /** @type {PublicClient["reconnect"]} */
@@ -174,23 +177,23 @@ export class Client {
   /** @param {object} target @param {import("roomraft").JoinOptions} options */
   async #joinByType(target, options) {
     checkOptions(options, CREATE_OPTIONS)
-    const { metadata, signal, newSeat, ...rest } = options
+    const { metadata, signal, newSeat, seatName, ...rest } = options
     this.#checkFilter(metadata)
-    return this.#join({ ...target, ...rest, query: metadata && { metadata } }, { signal, newSeat })
+    return this.#join({ ...target, ...rest, query: metadata && { metadata } }, { signal, newSeat, seatName })
   }
 
   /** @param {Record<string, unknown>} given @param {SeatOptions} options */
-  #join(given, { signal, newSeat } = {}) {
+  #join(given, { signal, newSeat, seatName } = {}) {
     const input = copyOf(given)
     const enter = () => Room.enter(this.#config, { name: "JoinRoom", input: { ...input, ...this.#config.capabilities } }, { signal })
-    return input.watch ? enter() : this.#keep({ ...input, playerData: undefined, options: undefined }, enter, { signal, newSeat })
+    return input.watch ? enter() : this.#keep({ ...input, playerData: undefined, options: undefined }, enter, { signal, newSeat, seatName })
   }
 
   /**
    * @template {import("roomraft").Room} R
    * @param {object} call @param {() => Promise<R>} enter @param {SeatOptions} options
    */
-  #keep(call, enter, { signal, newSeat }) {
+  #keep(call, enter, { signal, newSeat, seatName }) {
     const { addresses, timeoutMs } = this.#config
     const resume = async (/** @type {KeptSeat} */ seat) => {
       const room = await this.#reconnect(seat.token, seat)
@@ -199,7 +202,7 @@ export class Client {
       // `enter` then rejects as the signal asks.
       throw signal.reason
     }
-    return this.#keptSeats?.take({ urls: this.#urls, book: addresses, login: this.#login, timeoutMs, call, signal, newSeat, resume, enter }) ?? enter()
+    return this.#keptSeats?.take({ urls: this.#urls, book: addresses, login: this.#login, timeoutMs, call, signal, newSeat, seatName, resume, enter }) ?? enter()
   }
 
   /** @param {string} name @param {object} input */

@@ -5,7 +5,7 @@
 // so a second attempt at the same server replaces the first and gets more time.
 import { withoutQuery } from "./address.js"
 import { countdown } from "./countdown.js"
-import { RoomraftError } from "./error.js"
+import { failure } from "./error.js"
 import { Link } from "./link.js"
 import { untilShown } from "./page_cache.js"
 import { parseUrl } from "./url.js"
@@ -68,11 +68,11 @@ export class Connector {
   async #connect(url, accepted, waitMs) {
     const isDown = await this.#config.probe?.isStillDown(url)
     if (untilShown) await untilShown
-    if (isDown || this.#isClosed) throw new RoomraftError("CONNECTION_CLOSED", `${withoutQuery(url)} cannot be reached`)
+    if (isDown || this.#isClosed) throw failure("CONNECTION_CLOSED", `${withoutQuery(url)} cannot be reached`)
     const attempt = this.#live().find((link) => link.url === url) ?? this.#start(url)
     let cancel = () => {}
     const winner = await new Promise((resolve, reject) => {
-      const expire = () => reject(new RoomraftError("TIMEOUT", `${withoutQuery(url)} did not accept the connection in time`))
+      const expire = () => reject(failure("TIMEOUT", `${withoutQuery(url)} did not accept the connection in time`))
       cancel = countdown(waitMs + this.#replacedCount * EXTRA_WAIT_MS, expire)
       attempt.opened.catch(reject)
       for (const link of this.#live()) if (accepted.includes(link.url)) link.opened.then(resolve, () => {})

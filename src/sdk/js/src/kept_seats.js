@@ -3,6 +3,7 @@
 // A duplicated tab copies sessionStorage, and would take the seats away. So they are stored for any next page only between
 // the two. A hidden tab may be discarded without an event, so it stores them too, but only for a page that was discarded.
 import { isTemporary } from "./error.js"
+import { namedSeat, storeNamedSeat } from "./named_seats.js"
 import { MEMORY } from "./room.js"
 import { warn } from "./runtime.js"
 
@@ -27,6 +28,7 @@ import { warn } from "./runtime.js"
  * @property {{ roomId?: unknown }} call What tells this call from others.
  * @property {AbortSignal} [signal]
  * @property {boolean} [newSeat]
+ * @property {string} [seatName]
  * @property {(seat: KeptSeat) => Promise<KeptRoom>} resume
  * @property {() => Promise<R>} enter
  */
@@ -85,23 +87,25 @@ export class KeptSeats {
    * @param {Taking<R>} taking
    * @returns {Promise<R>}
    */
-  async take({ urls, book, login, timeoutMs, call, signal, newSeat, resume, enter }) {
+  async take({ urls, book, login, timeoutMs, call, signal, newSeat, seatName, resume, enter }) {
     // React's StrictMode aborts a call at once and repeats it. The seat is for the second call.
     if (signal && (await signal).aborted) return enter()
     const keyOf = (/** @type {object} */ named) => JSON.stringify([urls, named])
     const wanted = [call, { code: normalized(call.roomId ?? "") }].map(keyOf)
-    const free = () => Array.from(this.#seats).filter((seat) => !this.#inUse.has(seat) && wanted.some((key) => seat.keys.includes(key)))
+    // Another tab may be playing in the named seat, so a call for a new one leaves it alone.
+    const named = (!newSeat && namedSeat(seatName)) || []
+    const free = () => Array.from(this.#seats).concat(named).filter((seat) => !this.#inUse.has(seat) && wanted.some((key) => seat.keys.includes(key)))
     if (login && free().length) await login.refresh(timeoutMs)
     const former = free().find((seat) => !login || (seat.user ?? 0) === login.user)
     if (newSeat) await (this.#givingUp = Promise.all([this.#givingUp, former && this.#giveUp(former, resume)]))
     const resumed = former && !newSeat ? await this.#resume(former, resume) : undefined
     const room = /** @type {R} */ (resumed ?? (await enter()))
     const codes = Array.from(PRIVATE_ID.exec(room.id) ?? [], (code) => keyOf({ code: normalized(code) }))
+    const keys = codes.concat(keyOf(call), keyOf({ roomId: room.id }))
+    const taken = { keys, token: room.token, team: room.team, user: login?.user }
+    storeNamedSeat(seatName, taken)
     this.#add(room, {
-      keys: codes.concat(keyOf(call), keyOf({ roomId: room.id })),
-      token: room.token,
-      team: room.team,
-      user: login?.user,
+      ...taken,
       get memory() {
         return /** @type {any} */ (room)[MEMORY]
       },

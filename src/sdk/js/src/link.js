@@ -1,6 +1,6 @@
 import { withoutQuery } from "./address.js"
 import { countdown, stopwatch } from "./countdown.js"
-import { BlockedAddressError, RoomraftError } from "./error.js"
+import { BlockedAddressError, failure, RoomraftError } from "./error.js"
 import { Heartbeat } from "./heartbeat.js"
 import { toJson } from "./json.js"
 import { links, watchPageCache } from "./page_cache.js"
@@ -128,9 +128,10 @@ export class Link {
     this.#sendHeartbeat(true)
   }
 
-  close(reason = "the client closed the connection") {
+  /** @param {string} [reason] @param {number} [closeCode] */
+  close(reason = "the client closed the connection", closeCode) {
     if (this.error) return
-    this.error = new RoomraftError("CONNECTION_CLOSED", reason)
+    this.error = Object.assign(failure("CONNECTION_CLOSED", reason), { closeCode })
     links.delete(this)
     clearInterval(this.#ticker)
     for (const { reject } of this.#requests.values()) reject(this.error)
@@ -147,7 +148,7 @@ export class Link {
       // A retry would be just as large.
       for (const { reject } of this.#requests.values()) reject(new RoomraftError("INVALID_REQUEST", message))
     }
-    this.close(message)
+    this.close(message, code)
   }
 
   /** @param {number} id @param {number} timeoutMs @param {string} action @param {string} [name] @returns {Promise<any>} */
@@ -155,7 +156,7 @@ export class Link {
     if (this.error) return Promise.reject(this.error)
     const expire = () => {
       const message = `${this.#label} did not ${action} within ${timeoutMs / 1000} s`
-      this.#requests.get(id)?.reject(new RoomraftError("TIMEOUT", message))
+      this.#requests.get(id)?.reject(failure("TIMEOUT", message))
     }
     const cancel = countdown(timeoutMs, expire, () => this.heartbeat.isTransferring)
     const response = new Promise((resolve, reject) => {
@@ -183,7 +184,7 @@ export class Link {
     this.#confirm(request.sentCount)
     this.hasLeft ||= kind === PACKET.response && request.name === "LeaveRoom"
     if (kind === PACKET.response) request.resolve(data)
-    else request.reject(new RoomraftError(data, message?.replace(UNKNOWN_CAPABILITY, ""), detail?.reason))
+    else request.reject(failure(data, message?.replace(UNKNOWN_CAPABILITY, ""), detail?.reason))
   }
 
   /** @param {string | symbol} name @param {any} data */

@@ -1,5 +1,5 @@
 import { countdown } from "./countdown.js"
-import { RoomraftError } from "./error.js"
+import { failure, RoomraftError } from "./error.js"
 import { toJson } from "./json.js"
 import { PACKET } from "./link.js"
 import { fits, REQUEST } from "./outbox.js"
@@ -106,7 +106,7 @@ export class Requests {
     const request = this.#take(id)
     if (!request) return
     const outcome = request.wasSent ? "may or may not have been handled" : "was not sent"
-    request.reject(new RoomraftError(request.wasSent ? "TIMEOUT" : code, `"${request.type}" ${outcome}: ${cause}`))
+    request.reject(failure(request.wasSent ? "TIMEOUT" : code, `"${request.type}" ${outcome}: ${cause}`))
   }
 
   /** @param {number} id */

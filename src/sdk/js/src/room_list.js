@@ -1,5 +1,5 @@
 import { countdown } from "./countdown.js"
-import { RoomraftError } from "./error.js"
+import { failure } from "./error.js"
 import { notify } from "./handlers.js"
 import { Search } from "./search.js"
 
@@ -35,7 +35,7 @@ export class RoomList {
       // A server that accepts the call may drain or lose its cluster before it has a list.
       const expire = () => {
         this.#stop()
-        reject(new RoomraftError("TIMEOUT", `no server sent the list within ${timeoutMs / 1000} s`))
+        reject(failure("TIMEOUT", `no server sent the list within ${timeoutMs / 1000} s`))
       }
       const cancel = countdown(timeoutMs, expire, () => !this.#link?.error && this.#link?.heartbeat.isTransferring)
       this.#follow(() => {

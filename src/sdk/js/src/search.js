@@ -1,7 +1,7 @@
 import { resolveRedirect, withoutQuery } from "./address.js"
 import { Connector } from "./connector.js"
 import { countdown } from "./countdown.js"
-import { BlockedAddressError, isTemporary, RoomraftError } from "./error.js"
+import { BlockedAddressError, failure, isTemporary, RoomraftError } from "./error.js"
 
 /** @typedef {import("./client.js").Config} Config */
 /** @typedef {import("./link.js").Link} Link */
@@ -58,7 +58,7 @@ export class Search {
   run(call, urls, timeoutMs, isPaused) {
     const expire = () => {
       const message = `${urls.map(withoutQuery).join(", ")} did not answer ${call.name} within ${timeoutMs / 1000} s`
-      this.stop(this.#failure ?? new RoomraftError("TIMEOUT", message))
+      this.stop(this.#failure ?? failure("TIMEOUT", message))
     }
     const cancel = countdown(timeoutMs, expire, () => isPaused?.() || (!this.#link?.error && this.#link?.heartbeat.isTransferring))
     return new Promise((resolve, reject) => {
@@ -93,7 +93,7 @@ export class Search {
     this.#endBackoff()
   }
 
-  stop(reason = new RoomraftError("CONNECTION_CLOSED", "the player has left")) {
+  stop(reason = failure("CONNECTION_CLOSED", "the player has left")) {
     this.#stopReason = reason
     this.#reject(reason)
     this.#connector.close()
@@ -157,7 +157,7 @@ export class Search {
         ;[call, offer] = [offer.call, undefined]
       }
     }
-    throw new RoomraftError("UNAVAILABLE", `the servers redirected the player more than ${REDIRECTS_MAX} times`)
+    throw failure("UNAVAILABLE", `the servers redirected the player more than ${REDIRECTS_MAX} times`)
   }
 
   /**
@@ -170,7 +170,7 @@ export class Search {
       const problem = `"${address}" is invalid or not encrypted: correct that server's --public-address`
       throw new BlockedAddressError("INVALID_REQUEST", `the redirect to ${problem}`)
     }
-    if (offer && target === link.url) throw new RoomraftError("UNAVAILABLE", `${withoutQuery(target)} redirects to itself`)
+    if (offer && target === link.url) throw failure("UNAVAILABLE", `${withoutQuery(target)} redirects to itself`)
     if (offer && call.name === "ReconnectRoom") offer.call = avoiding(offer.call, address)
     // The server may not know yet that the room's owner is dead. If so, it is told on the same connection.
     const mayAskAgain = call.name === "ReconnectRoom" && !call.input.unreachable && !(offer && address === this.#awaited)

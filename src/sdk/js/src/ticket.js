@@ -1,4 +1,4 @@
-import { isTemporary, RoomraftError, throwIfAborted } from "./error.js"
+import { failure, isTemporary, RoomraftError, throwIfAborted } from "./error.js"
 import { notify } from "./handlers.js"
 import { Room } from "./room.js"
 import { Search } from "./search.js"
@@ -136,7 +136,7 @@ export class Ticket {
     const outcome = new Promise((resolve, reject) => {
       const onMessage = (/** @type {string | symbol} */ name, /** @type {any} */ data) => {
         if (name === "$match") resolve(data)
-        if (name === "$unmatched") reject(new RoomraftError(data.code, data.message, data.reason))
+        if (name === "$unmatched") reject(failure(data.code, data.message, data.reason))
         if (name !== "$waiting") return
         const { resume = this.#resume, ...status } = data
         this.#resume = resume
