@@ -1,5 +1,5 @@
 // Draws the positions that the room sends, and pushes the box that is nearest to a click.
-import { createClient } from "/roomraft.js"
+import { createClient, showStatus } from "/roomraft.js"
 
 /** @typedef {[x: number, y: number, angle: number]} Position */
 /** @typedef {{ outline: [number, number][], paddle: Position, boxes: Position[] }} Positions */
@@ -13,6 +13,7 @@ const room = await createClient(location.host).joinOrCreate("yard").catch((error
   text.textContent = `Cannot join: ${error.message}`
   throw error
 })
+showStatus(room)
 
 canvas.addEventListener("pointerdown", ({ offsetX, offsetY }) => {
   const { boxes } = /** @type {Positions} */ (room.state)

@@ -1,5 +1,5 @@
 // The page: `?name=Ada`, `?bots=0`, `?ping=0`, `?servers=a:3000,b:3000`, and `?watch=ROOM` for a spectator.
-import { createClient } from "/roomraft.js"
+import { createClient, showStatus } from "/roomraft.js"
 import { interpolate, predict, serverClock } from "/roomraft-steps.js"
 import { HEIGHT, reach, step, WIDTH } from "./rules.js"
 import { Scene } from "./scene.js"
@@ -28,6 +28,7 @@ const room = await (watched ? client.watch(watched) : client.joinOrCreate("shoot
   element("news").textContent = error.message
   throw error
 })
+showStatus(room)
 
 const scene = new Scene(/** @type {HTMLCanvasElement} */ (document.querySelector("canvas")))
 /** @type {{ held: Set<string>, pressed: Set<string>, aim: () => number }} */

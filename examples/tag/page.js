@@ -21,6 +21,8 @@ const playerData = { name: "" }
 let hall
 /** @type {Room | undefined} */
 let match
+/** @type {(() => void) | undefined} */
+let stopWatching
 /** When the match's last state came. */
 let heardAt = 0
 let direction = { dx: 0, dy: 0 }
@@ -64,12 +66,16 @@ async function joinHall() {
     fill("best", best.map(([name, wins]) => `${name}: ${wins}`))
     showChat()
   })
-  hall.onStatus((status) => status === "left" && (hall = undefined))
+  hall.onStatus((status, { error }) => {
+    if (status !== "left") return
+    hall = undefined
+    if (!match) show("enter", describe(error))
+  })
 }
 
 async function enterLobby() {
   await joinHall()
-  await client.watchRooms({ type: "tag", hasSpace: true }, (rooms) => fill("rooms", rooms.map(joinButton)))
+  stopWatching ??= await client.watchRooms({ type: "tag", hasSpace: true }, (rooms) => fill("rooms", rooms.map(joinButton)))
   show("lobby")
   if (location.hash) play(client.join(location.hash.slice(1), { playerData }))
 }
@@ -126,7 +132,7 @@ function backToLobby(error) {
   history.replaceState(null, "", location.pathname)
   show("lobby", describe(error))
   showChat()
-  if (!hall) joinHall().catch((failure) => show("lobby", describe(failure)))
+  if (!hall) joinHall().catch((failure) => show("enter", describe(failure)))
 }
 
 /** @param {typeof direction} next */

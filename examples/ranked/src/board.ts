@@ -5,8 +5,8 @@ const SHOWN = 100
 /** Those below the shown ones move up when others lose. Each save writes all of them. */
 const KEPT = 200
 
-/** A player's rating after the duel that ended at `time`. */
-export interface Entry { id: string; name: string; rating: number; time: number }
+/** A player's rating after the duel that ended at `time`. `namedAt` is the time of its last change of name. */
+export interface Entry { id: string; name: string; rating: number; time: number; namedAt?: number }
 
 export default defineRoom({
   settings: { named: true, maxPlayers: 1000, reconnectGraceMs: 5000, patchRate: 1 },
@@ -17,6 +17,11 @@ export default defineRoom({
   },
 
   onRemoteRequest({ state }, type, data) {
+    if (type === "rename") {
+      const known = state.best.find(({ id }) => id === data.id)
+      if (known && (known.namedAt ?? 0) <= data.namedAt) Object.assign(known, data)
+      return
+    }
     if (type !== "result") throw new Error(`unknown request ${type}`)
     for (const entry of data as Entry[]) {
       const known = state.best.find(({ id }) => id === entry.id)

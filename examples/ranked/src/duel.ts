@@ -11,7 +11,7 @@ const POINTS_MAX = 32
 /** Each beats the one before it. */
 const SIGNS = ["rock", "paper", "scissors"]
 
-interface Seat { id: string; name: string; rating: number; score: number; sign: string | null; lastSign: string | null }
+interface Seat { id: string; name: string; rating: number; score: number; sign: string | null; lastSign: string | null; isAway: boolean }
 interface State {
   seats: Seat[]
   /** From 1; 0 until the opponent has come. */
@@ -28,11 +28,13 @@ export default defineRoom({
   // Timers run on while no server does, and an outage must not decide a round.
   onRestore: startClock,
   onJoin(room, { id }, { name, skill }: Profile) {
-    room.state.seats.push({ id, name, rating: skill, score: 0, sign: null, lastSign: null })
+    room.state.seats.push({ id, name, rating: skill, score: 0, sign: null, lastSign: null, isAway: false })
     if (room.state.seats.length < 2) return
     room.lock()
     nextRound(room)
   },
+  onDisconnect: (room, player) => (seatOf(room.state, player.id).isAway = true),
+  onReconnect: (room, player) => (seatOf(room.state, player.id).isAway = false),
   onLeave(room, player) {
     if (room.state.result) return
     const others = room.state.seats.filter(({ id }) => id !== player.id)

@@ -1,13 +1,20 @@
+import { showStatus, type Room, type RoomraftError } from "roomraft"
 import { client, playerId } from "./client"
+import { clickOn, element, setList, setText, showUntil } from "./elements"
+
+type Duel = Awaited<ReturnType<typeof client.reconnect<"duel">>>
+
+// All tabs of a browser are the same guest, and the newest takes the seat.
+const tabs = new BroadcastChannel("tabs")
+tabs.onmessage = () => setText("notice", "The game has moved here from your other tab.")
 
 for (;;) {
   try {
-    await showMenu()
-    await playDuel()
+    if (!localStorage.duel) await showMenu()
+    const duel = await (localStorage.duel ? resumeDuel() : findDuel())
+    if (duel) await playDuel(duel)
   } catch (error) {
-    setText("news", `${(error as Error).message} (click to go on)`)
-    await new Promise((resolve) => addEventListener("click", resolve, { once: true }))
-    setText("news", "")
+    await offerReturn(error as RoomraftError)
   }
 }
 
@@ -16,16 +23,13 @@ async function showMenu() {
   const profile = await client.joinNamed("profile", playerId)
   profile.onState(({ name, rating, wins, losses }) => setText("profile", `${name}: ${rating} points, ${wins} won, ${losses} lost`))
   const field = element<HTMLInputElement>("name")
-  field.onchange = () => profile.request("rename", field.value).catch(showError)
+  field.onchange = () => profile.request("rename", field.value).then(() => setText("news", ""), showError)
   // The game goes on while the board is away.
   const board = joinBoard().catch(() => setText("best", "The board is not available."))
 
-  element("menu").hidden = false
-  const lost = await new Promise<Error | void>((resolve) => {
-    element("play").onclick = () => resolve()
-    profile.onStatus((status, { error }) => status === "left" && resolve(error))
-  })
-  element("menu").hidden = true
+  const lost = await showUntil("menu", Promise.race([clickOn("play"), untilLeft(profile)]))
+  element("last").hidden = true
+  setText("notice", "")
   // The profile can sleep during the duel.
   profile.leave()
   board.then((room) => room?.leave())
@@ -38,39 +42,80 @@ async function joinBoard() {
   return board
 }
 
-async function playDuel() {
+async function findDuel() {
   setText("news", "Looking for an opponent …")
-  // After a reload, the same search resumes the duel.
-  const duel = await client.findMatch<"duel">("duel")
-  duel.onState(({ seats, round }) => {
-    setText("news", round ? `Round ${round}` : "Waiting for your opponent …")
-    setList("seats", seats.map(({ id, name, rating, score, lastSign }) =>
-      `${name} (${id === playerId ? "you, " : ""}${rating}): ${score} ${lastSign ?? ""}`))
-    element<HTMLFieldSetElement>("signs").disabled = !round || seats.some(({ id, isReady }) => id === playerId && isReady)
-  })
+  const search = new AbortController()
+  element("cancel").onclick = () => search.abort()
+  try {
+    return await showUntil("cancel", client.findMatch<"duel">("duel", { signal: search.signal }))
+  } catch (error) {
+    if (!search.signal.aborted) throw error
+    setText("news", "")
+  }
+}
+
+/** Returns to the duel of the page before a reload, or of another tab. */
+async function resumeDuel() {
+  try {
+    return await client.reconnect<"duel">(localStorage.duel)
+  } catch (error) {
+    if (["CONNECTION_CLOSED", "TIMEOUT", "UNAVAILABLE", "RATE_LIMITED"].includes((error as RoomraftError).code)) throw error
+    delete localStorage.duel
+    setText("news", "Your last duel has ended.")
+  }
+}
+
+async function playDuel(duel: Duel) {
+  localStorage.duel = duel.token
+  duel.onState(() => drawDuel(duel))
   for (const button of element("signs").querySelectorAll("button")) {
     button.onclick = () => duel.request("show", button.value).catch(showError)
   }
-  const clock = setInterval(() => setText("round", `${Math.ceil((duel.timeLeft("round") ?? 0) / 1000)} s`), 200)
+  const clock = setInterval(() => drawClock(duel), 200)
 
-  element("duel").hidden = false
-  const reason = await new Promise((resolve) => duel.onStatus((status, { error }) => status === "left" && resolve(error?.message)))
-  element("duel").hidden = true
+  const end = await showUntil("duel", untilLeft(duel))
   clearInterval(clock)
+  if (end?.code !== "REMOVED" || end.reason === "replaced") throw end
+  delete localStorage.duel
   const { result } = duel.state
-  setText("news", result ? `You have ${result.winner === playerId ? "won" : "lost"} ${result.points} points.` : String(reason))
+  setText("news", result ? `You have ${result.winner === playerId ? "won" : "lost"} ${result.points} points.` : end.message)
+  setList("last", seatLines(duel))
+  element("last").hidden = !result
 }
 
-function element<Kind extends HTMLElement>(id: string) {
-  return document.getElementById(id) as Kind
+function drawDuel(duel: Duel) {
+  const { seats, round } = duel.state
+  setText("news", round ? `Round ${round}` : "Waiting for your opponent …")
+  setList("seats", seatLines(duel))
+  element<HTMLFieldSetElement>("signs").disabled = !round || seats.some(({ id, isReady }) => id === playerId && isReady)
 }
 
-function setText(id: string, text: string) {
-  element(id).textContent = text
+function drawClock(duel: Duel) {
+  const left = `${Math.ceil((duel.timeLeft("round") ?? 0) / 1000)} s`
+  const away = duel.state.seats.find(({ id, isAway }) => isAway && id !== playerId)
+  setText("round", away ? `${away.name} is away. The round ends in ${left}.` : left)
 }
 
-function setList(id: string, lines: string[]) {
-  element(id).replaceChildren(...lines.map((textContent) => Object.assign(document.createElement("li"), { textContent })))
+function seatLines(duel: Duel) {
+  return duel.state.seats.map(({ id, name, rating, score, lastSign }) =>
+    `${name} (${id === playerId ? "you, " : ""}${rating}): ${score} ${lastSign ?? ""}`)
+}
+
+async function offerReturn(error: RoomraftError) {
+  const hasMoved = error.reason === "replaced"
+  if (hasMoved) tabs.postMessage("moved")
+  setText("notice", "")
+  setText("news", hasMoved ? "The game has moved to your other tab." : error.message)
+  await showUntil("return", clickOn("return"))
+  setText("news", "")
+}
+
+/** Tells the player while the room reconnects. Resolves with the reason of the seat's end. */
+async function untilLeft(room: Pick<Room, "onStatus">) {
+  const hideStatus = showStatus(room)
+  const reason = await new Promise<RoomraftError | undefined>((resolve) => room.onStatus((status, { error }) => status === "left" && resolve(error)))
+  hideStatus()
+  return reason
 }
 
 function showError(error: Error) {

@@ -21,10 +21,11 @@ export default defineRoom({
   checkCreate: checkOwner,
   checkJoin: checkOwner,
   inputs: {
-    rename(room, _player, name: string) {
+    rename(room, { id }, name: string) {
       if (typeof name !== "string" || !name.trim() || name.length > 20) return room.refuse("A name has 1 to 20 characters.")
       room.state.name = name.trim()
       room.save()
+      if (room.state.wins + room.state.losses) room.request("board:main", "rename", { id, name: room.state.name, namedAt: Date.now() })
     },
   },
 
