@@ -107,6 +107,38 @@ impl Page {
         .await;
     }
 
+    /// Waits until the page shows this text.
+    pub(crate) async fn shows(&mut self, text: &str) {
+        self.shows_in("body", text).await;
+    }
+
+    /// Waits until the element with this selector shows this text.
+    pub(crate) async fn shows_in(&mut self, selector: &str, text: &str) {
+        let element = format!("document.querySelector({})", json!(selector));
+        let holds = format!("{element}.checkVisibility() && {element}.innerText.includes({})", json!(text));
+        self.until(&holds, "document.body.innerText").await;
+    }
+
+    /// Replaces the text of an input, and leaves it.
+    pub(crate) async fn fill(&mut self, selector: &str, text: &str) {
+        let input = format!("Object.assign(document.querySelector({}), {{ value: {} }})", json!(selector), json!(text));
+        let script = format!("for (const kind of ['input', 'change']) {input}.dispatchEvent(new Event(kind))");
+        self.run(&script).await.expect("an input");
+    }
+
+    pub(crate) async fn press_enter(&mut self) {
+        for kind in ["keyDown", "keyUp"] {
+            let key = json!({ "type": kind, "key": "Enter", "text": "\r", "windowsVirtualKeyCode": 13 });
+            self.call("Input.dispatchKeyEvent", key).await.expect("an open page");
+        }
+    }
+
+    /// Makes the page's next timeouts expire so many times as fast.
+    pub(crate) async fn speed_up(&mut self, factor: u32) {
+        let script = format!("(wait => {{ setTimeout = (run, ms) => wait(run, ms / {factor}) }})(setTimeout)");
+        self.run(&script).await.expect("a page");
+    }
+
     /// Clicks the button or link with this text, once there is one.
     pub(crate) async fn click(&mut self, text: &str) {
         let button = format!("[...document.querySelectorAll('button, a')].find(b => b.textContent === '{text}')");
@@ -136,7 +168,16 @@ impl Page {
 
     /// Gives the page the screen of a small phone: 375 by 667 px.
     pub(crate) async fn use_phone(&mut self) {
-        let screen = json!({ "width": 375, "height": 667, "deviceScaleFactor": 1, "mobile": true });
+        self.use_screen(375, 667, true).await;
+    }
+
+    /// Gives the page the screen of a laptop: 1,280 by 800 px.
+    pub(crate) async fn use_laptop(&mut self) {
+        self.use_screen(1280, 800, false).await;
+    }
+
+    async fn use_screen(&mut self, width: u32, height: u32, is_mobile: bool) {
+        let screen = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": is_mobile });
         self.call("Emulation.setDeviceMetricsOverride", screen).await.expect("an open page");
     }
 

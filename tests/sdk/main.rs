@@ -7,6 +7,7 @@
 mod archives;
 mod arena;
 mod chromium;
+mod coins;
 mod csharp;
 mod demo_page;
 mod dev;
@@ -18,6 +19,7 @@ mod in_node;
 mod last_release;
 mod navigation;
 mod noughts;
+mod operators_controls;
 mod operators_page;
 mod promise;
 mod ranked;

@@ -8,7 +8,7 @@ use test_support::process::Node;
 
 use crate::chromium::{Browser, Page};
 
-const TUTORIAL: &str = include_str!("../../examples/coins.html");
+pub(crate) const TUTORIAL: &str = include_str!("../../examples/coins.html");
 const TEXT: &str = "document.body.innerText";
 const PLAIN: &str = "<script type=module>
     import { createClient } from '/roomraft.js'
@@ -115,7 +115,7 @@ async fn create(page: &mut Page) {
     page.until(&format!("{TEXT}.includes('Ada: 0, host')"), TEXT).await;
 }
 
-async fn serve(index: &str) -> (TempDir, Node) {
+pub(crate) async fn serve(index: &str) -> (TempDir, Node) {
     let folder = tempfile::tempdir().expect("a folder");
     let web = folder.path().join("web");
     fs::create_dir(&web).expect("a folder");

@@ -1,10 +1,12 @@
-//! Tests the operators' web page.
+//! Tests what the operators' web page shows.
 
 use roomraft::quic::ClusterSecret;
 use serde_json::json;
 use test_support::{
+    command::run,
     player::Player,
     process::{Cluster, Node},
+    redis::RedisServer,
 };
 
 use crate::chromium::Browser;
@@ -37,6 +39,67 @@ async fn page_in_chromium_shows_a_failover_and_can_lock_a_room() {
     page.click("Lock").await;
     page.until("document.querySelector('#rooms').innerText.includes('live, locked')", text).await;
     assert_eq!(page.run("document.querySelector('#room-players').innerText.includes('Kick')").await, Ok(true.into()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium"]
+async fn page_in_chromium_and_commands_call_no_dead_server_online() {
+    let mut cluster = Cluster::started(3, &[]).await;
+    let _player = Player::join(&cluster.nodes[0].gateway, "relay").await.expect("a seat");
+    let (browser, ops) = (Browser::start(), cluster.nodes[0].ops.clone());
+    let mut page = browser.open(&format!("http://{ops}/")).await;
+    page.shows("Healthy: 3 servers, 1 room, 1 seat taken.").await;
+
+    cluster.nodes[1..].iter_mut().for_each(Node::kill);
+    page.shows_in("#health", "No quorum").await;
+    page.shows_in("#health", "1 server, 1 room, 1 seat taken.").await;
+    for (table, text) in [("#servers", "s1\tpaused"), ("#servers", "s3\tunreachable"), ("#rooms", "paused")] {
+        page.shows_in(table, text).await;
+    }
+    let status = run(&["status", "--ops", &ops]).stdout;
+    assert!(status.contains("seats taken: 1 in all") && !status.contains("online"), "{status}");
+    assert_eq!(status.matches("unreachable").count(), 2, "{status}");
+    assert!(run(&["rooms", "--ops", &ops]).stdout.contains("paused"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium"]
+async fn page_in_chromium_marks_the_figures_of_a_dead_node_as_old() {
+    let mut cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
+    let browser = Browser::start();
+    let mut page = browser.open(&format!("http://{}/", cluster.any().ops)).await;
+    page.shows_in("#members", "s1\tleader").await;
+
+    cluster.nodes[0].kill();
+    page.until(r"/These figures are \d+ s old/.test(age.innerText)", "document.body.innerText").await;
+    page.shows_in("#members", "was leader").await;
+    page.shows_in("#servers", "was online").await;
+    page.shows_in("#health", "does not answer: the connection has failed. Last known: 1 server").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium and redis-server"]
+async fn page_in_chromium_counts_seats_and_keeps_the_totals_without_redis() {
+    let mut redis = RedisServer::start(&[]);
+    let mut cluster = Cluster::new(1, &["--redis-url", &redis.url(), "--guests"]);
+    let lobby = "export default { settings: { besideOtherSeats: true } }";
+    std::fs::write(cluster.folder.path().join("lobby.js"), lobby).expect("written");
+    let mut node = cluster.nodes.remove(0).with(&["--room", "lobby=lobby.js", "--room", "match=sync"]);
+    node.run_in(cluster.folder.path());
+    node.start();
+    node.ready().await;
+    let mut seats = Vec::new();
+    for (guest, room_type) in [("a", "lobby"), ("a", "match"), ("b", "lobby"), ("b", "match")] {
+        let mut player = Player::connect(&node.gateway).await.expect("a connection");
+        player.call("Authenticate", json!({ "token": format!("guest:{}", guest.repeat(32)) })).await.expect("a login");
+        seats.push(player.join_with(json!({ "roomType": room_type })).await.expect("a seat"));
+    }
+    let browser = Browser::start();
+    let mut page = browser.open(&format!("http://{}/", node.ops)).await;
+    page.shows("Healthy: 1 server, 2 rooms, 4 seats taken.").await;
+
+    redis.kill();
+    page.shows("The backend is unreachable. Last known: 1 server, 2 rooms, 4 seats taken.").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

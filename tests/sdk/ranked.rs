@@ -47,23 +47,40 @@ async fn guests_in_chromium_play_a_ranked_duel_on_plain_http() {
     let mut ada = enter(&browser, &node, "ada").await;
     let mut bob = enter(&browser, &node, "bob").await;
     assert_eq!(ada.run("document.title").await, Ok(json!(MARKUP)));
-    shows(&mut ada, "<ada> (you, 1000)").await;
-    shows(&mut ada, "<bob> (1000)").await;
-    for round in ["Round 1", "Round 2"] {
-        shows(&mut ada, round).await;
-        ada.reload().await;
-        shows(&mut ada, "<ada>: 1000 points").await;
-        ada.click("Play").await;
-        for (page, sign) in [(&mut ada, "Paper"), (&mut bob, "Rock")] {
-            shows(page, round).await;
-            page.click(sign).await;
-        }
+    ada.click("Play").await;
+    ada.shows_in("#cancel", "Cancel").await;
+    ada.click("Cancel").await;
+    ada.shows("<ada>: 1000 points").await;
+    assert_eq!(ada.run("news.textContent").await, Ok(json!("")));
+
+    ada.click("Play").await;
+    bob.click("Play").await;
+    ada.shows("<ada> (you, 1000)").await;
+    ada.shows("<bob> (1000)").await;
+    ada.reload().await;
+    play_round(&mut ada, &mut bob, "Round 1").await;
+    let mut bob = change_tabs(&browser, &mut ada, bob).await;
+    play_round(&mut ada, &mut bob, "Round 2").await;
+    ada.shows("You have won 16 points").await;
+    for page in [&mut ada, &mut bob] {
+        page.shows_in("#last", "2 paper").await;
+        page.shows_in("#last", "0 rock").await;
     }
-    shows(&mut ada, "You have won 16 points").await;
-    shows(&mut ada, "<ada>: 1016 points, 1 won").await;
+    ada.shows("<ada>: 1016 points, 1 won").await;
     bob.reload().await;
-    shows(&mut bob, "<bob>: 984 points").await;
-    shows(&mut bob, "<ada>: 1016\n<bob>: 984").await;
+    bob.shows("<bob>: 984 points").await;
+    bob.shows("<ada>: 1016\n<bob>: 984").await;
+
+    bob.fill("#name", " ").await;
+    bob.shows("A name has 1 to 20 characters.").await;
+    bob.fill("#name", "Rob").await;
+    bob.until("best.innerText.endsWith('Rob: 984') && !news.textContent", TEXT).await;
+
+    node.kill();
+    bob.shows("Reconnecting …").await;
+    bob.speed_up(100).await;
+    bob.shows("There is no connection to the server.").await;
+    bob.shows_in("#return", "Return").await;
 
     let mut image = Cluster::new(1, &["--adapter", "memory"]);
     follow_recipe(&game, &mut image);
@@ -96,14 +113,34 @@ fn assert_dev_writes_only_edited_rules(game: &Path) {
 async fn enter(browser: &Browser, node: &Node, name: &str) -> Page {
     let mut page =
         browser.open(&format!("http://{}/", node.gateway.replace("127.0.0.1", &format!("{name}.test")))).await;
-    shows(&mut page, "Guest: 1000").await;
+    page.shows("Guest: 1000").await;
     assert_eq!(page.run("typeof crypto.randomUUID").await, Ok(json!("undefined")));
-    let rename = format!("Object.assign(document.querySelector('input'), {{ value: '<{name}>' }}).onchange()");
-    page.run(&rename).await.expect("a new name");
-    page.click("Play").await;
+    page.fill("#name", &format!("<{name}>")).await;
+    page.shows(&format!("<{name}>: 1000 points")).await;
     page
 }
 
-async fn shows(page: &mut Page, text: &str) {
-    page.until(&format!("{TEXT}.includes({text:?})"), TEXT).await;
+async fn play_round(winner: &mut Page, loser: &mut Page, round: &str) {
+    for (page, sign) in [(winner, "Paper"), (loser, "Rock")] {
+        page.shows(round).await;
+        page.click(sign).await;
+    }
+}
+
+/// Closes a duellist's tab, and opens two others. Returns the one that has the seat.
+async fn change_tabs(browser: &Browser, opponent: &mut Page, mut closed: Page) -> Page {
+    closed.shows("Round 2").await;
+    let url = closed.run("location.href").await.expect("an address");
+    let url = url.as_str().expect("text");
+    closed.close().await;
+    opponent.until(&format!(r"/<bob> is away. The round ends in \d+ s/.test({TEXT})"), TEXT).await;
+
+    let mut first = browser.open(url).await;
+    first.shows("Round 2").await;
+    opponent.until(&format!("!{TEXT}.includes('is away')"), TEXT).await;
+    let mut second = browser.open(url).await;
+    first.shows("The game has moved to your other tab.").await;
+    second.shows("The game has moved here from your other tab.").await;
+    first.close().await;
+    second
 }

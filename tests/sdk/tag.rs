@@ -97,4 +97,7 @@ async fn page_in_chromium_handles_valid_and_dead_room_links() {
     ben.until("rooms.textContent === 'Join: 1 of 8' && outage.hidden", TEXT).await;
     cluster.nodes[0].kill();
     ben.until("!outage.hidden", TEXT).await;
+    ben.speed_up(100).await;
+    ben.shows("There is no connection to the server.").await;
+    ben.until("!enter.hidden", TEXT).await;
 }
