@@ -96,9 +96,8 @@ pub async fn until_restored(survivors: Vec<Survivor>, rooms_lost: Vec<String>, k
 async fn until_it_runs(owner: Survivor, room_id: String, killed: Instant) -> Option<Duration> {
     let mut watcher = Player::connect(&owner.gateway).await.ok()?;
     while killed.elapsed() < DEADLINE {
-        // Check `runsHere`, because the registry lists a room's players even before the room has started. Older server
-        // versions do not report `runsHere`. Those versions list players only after the room has started.
-        let has_started = get(&owner.ops, &format!("/rooms/{room_id}")).await?["runsHere"] != false;
+        // Check `runsHere`, because the registry lists a room's players even before the room has started.
+        let has_started = get(&owner.ops, &format!("/rooms/{room_id}")).await?["runsHere"] == true;
         let info = watcher.call("GetRoomInfo", json!({ "roomId": room_id })).await.ok()?;
         if has_started && info["players"].as_array().is_some_and(|players| !players.is_empty()) {
             return Some(killed.elapsed());

@@ -117,7 +117,7 @@ impl Room for Ticker {
     }
 }
 
-/// A room without bugs, unless `CRASH_ON_READ` is set or `DATABASE` is `down`.
+/// A room without bugs, unless `CRASH_ON_READ` is set.
 #[derive(Default, Serialize, Deserialize)]
 struct Town {
     #[serde(deserialize_with = "read")]
@@ -137,7 +137,7 @@ impl Room for Town {
 
     fn on_restore(&mut self, _: &mut RoomContext) -> Result<(), RoomError> {
         load_slowly(200);
-        if std::env::var("DATABASE").is_ok_and(|state| state == "down") { Err("no database".into()) } else { Ok(()) }
+        Ok(())
     }
 
     fn on_join(&mut self, ctx: &mut RoomContext, _: &Player) -> Result<(), RoomError> {
@@ -343,31 +343,6 @@ async fn crash_in_the_check_of_saved_rooms_is_not_repeated() {
     node.exit().await;
     node.start();
     until("a start without the check", async || node.log().find("is not checked").ok_or_else(|| node.log_tail())).await;
-}
-
-#[tokio::test]
-async fn room_that_failed_before_format_eight_is_retried() {
-    let mut cluster = lone_node();
-    cluster.nodes[0].set_variable("ROOMRAFT_FORMAT_MAX", "7");
-    cluster.nodes[0].set_variable("DATABASE", "down");
-    let mut supervisor = Supervisor::start(cluster, false).await;
-    supervisor.visit_town().await;
-    let node = &mut supervisor.cluster.nodes[0];
-    for attempts in 1..=3 {
-        node.signal(Signal::SIGTERM);
-        node.exit().await;
-        node.start();
-        until("a failed attempt", async || {
-            let has_failed = |room: &Value| room["state"] == "parked" && room["failure"]["attempts"] == attempts;
-            node.rooms().await?.pop().filter(has_failed).ok_or_else(|| node.log_tail())
-        })
-        .await;
-    }
-    node.kill();
-    node.set_variable("ROOMRAFT_FORMAT_MAX", "8");
-    node.set_variable("DATABASE", "up");
-    node.start();
-    supervisor.visit_town().await;
 }
 
 /// A follower's claim reply lacks the attempts, which tell a wake from a failover.

@@ -59,32 +59,28 @@ async fn until_size(node: &Node, part: &str, is_right: impl Fn(u64) -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn packs_and_raft_snapshot_shrink_after_rooms_end() {
-    for (format, largest) in [(Format::Seventh, "snapshots"), (Format::NEWEST, "packs")] {
-        // The log grows enough to trigger at most one Raft snapshot.
-        let mut cluster = alone("reconnect_grace_ms=0", &["--snapshot-log-bytes", "20000000"]);
-        cluster.nodes[0].set_variable("ROOMRAFT_FORMAT_MAX", &format.number().to_string());
-        cluster.start().await;
-        let (node, mut players) = (cluster.any(), JoinSet::new());
-        while size(&node.data_dir.join(largest)) < 18 * MB {
-            assert!(players.len() < 100, "the rooms are not in {largest}");
-            players.spawn(in_a_room_of(node, 900_000).await.0.undisturbed());
-        }
-        let mut sealed = packs(node);
-        // Only the newest can be open, and the first is full or older than a Raft snapshot.
-        sealed.truncate(sealed.len().max(2) - 1);
-        assert!(!sealed.is_empty());
-        drop(players);
-        // Two open packs can stay until the next Raft snapshot: one for new rooms, and one for those that a compaction
-        // has copied while the others ended.
-        until("only open packs", async || {
-            let left = packs(node);
-            if left.len() <= 2 && !left.iter().any(|pack| sealed.contains(pack)) { Ok(()) } else { Err(left) }
-        })
-        .await;
-        until_size(node, "snapshots", |bytes| bytes < 17 * MB).await;
-        until_size(node, "sled", |bytes| bytes < 2 * MB).await;
+async fn packs_shrink_after_rooms_end() {
+    // The log grows enough to trigger at most one Raft snapshot.
+    let mut cluster = alone("reconnect_grace_ms=0", &["--snapshot-log-bytes", "20000000"]);
+    cluster.start().await;
+    let (node, mut players) = (cluster.any(), JoinSet::new());
+    while size(&node.data_dir.join("packs")) < 18 * MB {
+        assert!(players.len() < 100, "the rooms are not in the packs");
+        players.spawn(in_a_room_of(node, 900_000).await.0.undisturbed());
     }
+    let mut sealed = packs(node);
+    // Only the newest can be open, and the first is full or older than a Raft snapshot.
+    sealed.truncate(sealed.len().max(2) - 1);
+    assert!(!sealed.is_empty());
+    drop(players);
+    // Two open packs can stay until the next Raft snapshot: one for new rooms, and one for those that a compaction
+    // has copied while the others ended.
+    until("only open packs", async || {
+        let left = packs(node);
+        if left.len() <= 2 && !left.iter().any(|pack| sealed.contains(pack)) { Ok(()) } else { Err(left) }
+    })
+    .await;
+    until_size(node, "sled", |bytes| bytes < 2 * MB).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -118,7 +114,6 @@ async fn purged_directory_of_the_last_release_migrates_and_rolls_back() {
         }
         places.push(save_a_room_into_a_raft_snapshot(node, places.len()).await);
     }
-    until_size(cluster.any(), "snapshots", |bytes| bytes == 0).await;
 }
 
 /// Saves `number` in a new room. Then another room writes until three more Raft snapshots have purged the log.

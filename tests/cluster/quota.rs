@@ -131,21 +131,18 @@ async fn full_store_refuses_growth_until_a_deletion() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_saves_skip_the_log_and_survive_a_stop() {
-    for format in ["7", "8"] {
-        let mut cluster = started(1, &["--bootstrap-expect", "1", "--format-max", format]).await;
-        let node = &mut cluster.nodes[0];
-        let mut player = join(node, "large").await.expect("a seat");
-        assert!(resize(&mut player, 1_020_000).await.contains("the store is full"));
-        let refusals =
-            async || metric(node, "roomraft_store_refusals_total").await?.checked_sub(3).ok_or(String::new());
-        until("repeated refusals", refusals).await;
-        assert!(size(&node.data_dir.join("log")) < 1_000_000);
-        node.signal(Signal::SIGTERM);
-        assert!(node.exit().await.success());
-        cluster.start().await;
-        let state = until("the room", async || join(cluster.any(), "large").await?.heard("$state").await).await;
-        assert!(state.to_string().contains("1020000"), "{state}");
-    }
+    let mut cluster = started(1, &["--bootstrap-expect", "1"]).await;
+    let node = &mut cluster.nodes[0];
+    let mut player = join(node, "large").await.expect("a seat");
+    assert!(resize(&mut player, 1_020_000).await.contains("the store is full"));
+    let refusals = async || metric(node, "roomraft_store_refusals_total").await?.checked_sub(3).ok_or(String::new());
+    until("repeated refusals", refusals).await;
+    assert!(size(&node.data_dir.join("log")) < 1_000_000);
+    node.signal(Signal::SIGTERM);
+    assert!(node.exit().await.success());
+    cluster.start().await;
+    let state = until("the room", async || join(cluster.any(), "large").await?.heard("$state").await).await;
+    assert!(state.to_string().contains("1020000"), "{state}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

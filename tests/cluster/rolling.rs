@@ -11,12 +11,16 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 use test_support::{
+    player::{Place, Player},
     process::{Cluster, Node},
+    redis::RedisServer,
     releases::Release,
     wait::{DEADLINE, until},
 };
 use tokio::time::{Instant, interval, timeout};
 use tokio_util::sync::CancellationToken;
+
+use crate::relay::{comes_back, saved};
 
 const PLAYERS: usize = 100;
 const SEATS: usize = 4;
@@ -112,6 +116,52 @@ async fn rolling_restart_loses_no_rooms_players_or_writes() {
 async fn cluster_on_last_release_can_upgrade_and_roll_back() {
     let old = Version::Old(Release::Last);
     restarted(old, &[Version::CurrentInFormatOf(Release::Last), old, Version::Current]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the program of the last release"]
+async fn kills_while_updating_the_last_release_lose_no_save() {
+    update_and_roll_back_with_kills(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server and the program of the last release"]
+async fn kills_while_updating_the_last_release_lose_no_save_on_redis() {
+    let redis = RedisServer::start(&[]);
+    update_and_roll_back_with_kills(&["--adapter", "redis", "--redis-url", &redis.url()]).await;
+}
+
+/// Before each node is replaced, it saves one more room. Every other node is killed instead of stopped.
+async fn update_and_roll_back_with_kills(backend: &[&str]) {
+    let arena = "arena=relay,max_players=1,reconnect_grace_ms=600000,snapshot_interval_ms=50";
+    let mut cluster = Cluster::new(3, &[backend, &["--room", arena, "--drain-wait-ms", "0"]].concat());
+    let old = Version::Old(Release::Last);
+    cluster.nodes.iter_mut().for_each(|node| old.install(node));
+    cluster.start().await;
+    let mut places = Vec::new();
+    let mut signals = [Signal::SIGKILL, Signal::SIGTERM].into_iter().cycle();
+    for version in [Version::CurrentInFormatOf(Release::Last), old, Version::Current] {
+        for (at, signal) in (0..cluster.nodes.len()).zip(&mut signals) {
+            let node = &mut cluster.nodes[at];
+            places.push(room_with_saved_number(node, places.len()).await);
+            node.signal(signal);
+            assert_eq!(node.exit().await.success(), signal == Signal::SIGTERM, "{}", node.log_tail());
+            version.install(node);
+            cluster.start().await;
+            for (number, place) in places.iter().enumerate() {
+                let mut player = comes_back(&cluster.nodes[at].gateway, place).await;
+                assert_eq!(player.heard("$state").await.expect("the state")["number"], number);
+            }
+        }
+    }
+}
+
+async fn room_with_saved_number(node: &Node, number: usize) -> Place {
+    let mut seat = until("a seat", || Player::join(&node.gateway, "arena")).await;
+    seat.0.say("$set", json!({ "key": "number", "value": number })).await.expect("a connection");
+    while seat.0.heard("$state").await.expect("an acknowledged write")["number"] != number {}
+    saved(node, &mut seat).await;
+    seat.1
 }
 
 #[derive(Clone, Copy)]

@@ -61,6 +61,12 @@ pub(crate) fn damage_snapshot(data_dir: &Path) -> PathBuf {
     file
 }
 
+/// Replaces the checkpoint by the full Raft snapshot of log entry `index`, as releases before 0.1.2 kept it.
+pub(crate) fn use_full_snapshot(data_dir: &Path, index: u64, bytes: &[u8]) {
+    fs::remove_file(data_dir.join("checkpoint")).expect("removed");
+    fs::write(data_dir.join(format!("snapshots/{index:020}.snapshot")), bytes).expect("written");
+}
+
 /// Gives a data directory without a checkpoint the layout of release 0.1.1: no packs, and a numbered database.
 pub(crate) fn use_layout_without_packs(data_dir: &Path) {
     fs::remove_dir_all(data_dir.join("packs")).expect("removed");

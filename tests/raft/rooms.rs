@@ -14,9 +14,6 @@ use roomraft::{
 
 use crate::files::{find, flip_bit};
 
-/// A data format with full Raft snapshots, and one with checkpoints.
-pub(crate) const FORMATS: [Format; 2] = [Format::Seventh, Format::NEWEST];
-
 /// The expected snapshot of each room.
 #[derive(Clone)]
 pub(crate) struct Rooms {
@@ -103,6 +100,6 @@ fn mark(room: usize) -> String {
     format!("room {room}, version ")
 }
 
-fn epoch(room: usize) -> RoomEpoch {
+pub(crate) fn epoch(room: usize) -> RoomEpoch {
     RoomEpoch { room_id: room_id(room), epoch: Epoch(room as u64 + 3) }
 }

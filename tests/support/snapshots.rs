@@ -26,7 +26,6 @@ pub fn operators_token(cluster: &Cluster) -> String {
 }
 
 async fn read(ops: &str, token: &str, room_id: &str) -> Result<Value, ureq::Error> {
-    // Older releases accept the room id only in the URL path.
     let request = ureq::post(format!("http://{ops}/admin/state/{}", room_id.replace('#', "%23")));
     let request = request.header("authorization", format!("Bearer {token}"));
     let answer = tokio::task::spawn_blocking(move || request.send_empty()?.body_mut().read_json());

@@ -45,16 +45,6 @@ async fn keyed_create_waits_for_a_slow_save() {
     assert!(cluster.any().snapshot_version(room["roomId"].as_str().unwrap()).await.unwrap() > 0);
 }
 
-#[tokio::test]
-async fn before_format_8_only_reserve_accepts_a_key() {
-    let mut cluster = game(1, &["--bootstrap-expect", "1", "--format-max", "7"]);
-    cluster.start().await;
-    let body = private_match("s1", 1);
-    expect(cluster.any(), "create", Some("a"), &body, 503).await;
-    expect(cluster.any(), "create", None, &body, 200).await;
-    expect(cluster.any(), "reserve", Some("b"), &with_players(body, &["ada"]), 200).await;
-}
-
 /// Otherwise a room that moves or sleeps would keep each id for an hour, and reach its limit of senders.
 #[tokio::test]
 async fn room_keeps_an_id_only_briefly_once_the_response_is_stored() {

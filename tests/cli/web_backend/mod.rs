@@ -16,7 +16,7 @@ use test_support::{
 };
 
 const UNRESTORABLE_PRIZE: u64 = 13_013;
-/// The first save of this prize takes longer than a server waits for an owner of an earlier release.
+/// The first save of this prize takes so long that its creator asks again.
 const SLOW_PRIZE: u64 = 97;
 
 #[derive(Deserialize)]
@@ -36,7 +36,7 @@ struct Match<const SLEEPS: bool> {
 fn write_prize<S: serde::Serializer>(prize: &u64, serializer: S) -> Result<S::Ok, S::Error> {
     static DELAY: Once = Once::new();
     if *prize == SLOW_PRIZE {
-        DELAY.call_once(|| std::thread::sleep(Duration::from_secs(7)));
+        DELAY.call_once(|| std::thread::sleep(Duration::from_secs(2)));
     }
     serializer.serialize_u64(*prize)
 }

@@ -10,10 +10,10 @@ use tokio::time::timeout;
 
 use super::{
     cluster::{DEADLINE, eventually, has_snapshot},
-    room_cluster::{RoomCluster, forget_clean_stop},
+    room_cluster::RoomCluster,
 };
 use crate::{
-    files::{MB, files, size},
+    files::{MB, size},
     rooms::is_in_packs,
     time::{DAY, idle, idle_after},
 };
@@ -75,18 +75,6 @@ async fn idle_node_removes_an_ended_room_from_its_packs() {
     idle_after(DAY).await;
     idle_after(Duration::from_hours(1)).await;
     assert!(!is_in_packs(cluster.data_dir(0), 2));
-    cluster.assert_saved(0).await;
-    cluster.stop().await;
-}
-
-#[tokio::test]
-async fn checkpoint_replaces_the_full_snapshot_when_the_format_is_raised() {
-    let mut cluster = RoomCluster::new(1, Format::Seventh, |_| {}).await;
-    let full = cluster.data_dir(0).join("snapshots");
-    assert!(files(&full).len() == 1 && !cluster.data_dir(0).join("checkpoint").exists());
-    cluster.apply(|_| vec![Operation::RaiseFormat(Format::Eighth)]).await;
-    eventually("the full snapshot is deleted", || files(&full).is_empty()).await;
-    cluster.restart(0, forget_clean_stop).await;
     cluster.assert_saved(0).await;
     cluster.stop().await;
 }

@@ -5,6 +5,7 @@ mod disk_space;
 mod failures;
 mod formation;
 mod members;
+mod old_data;
 mod refusals;
 mod repair;
 mod room_cluster;

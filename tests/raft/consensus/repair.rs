@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     files::{damage_snapshot, snapshot_file},
-    rooms::{FORMATS, damage_room, is_in_packs, room_id},
+    rooms::{damage_room, is_in_packs, room_id},
     time::{DAY, idle, idle_after},
 };
 
@@ -63,21 +63,19 @@ async fn backup_repairs_a_room() {
 
 #[tokio::test]
 async fn new_node_gets_intact_rooms_from_a_damaged_leader() {
-    for format in FORMATS {
-        let mut cluster = RoomCluster::new(3, format, |_| {}).await;
-        for at in 0..3 {
-            eventually("the room is written", || is_in_packs(cluster.data_dir(at), at)).await;
-            damage_room(cluster.data_dir(at), at);
-        }
-        let peers: Vec<_> = cluster.places.iter().map(|place| place.config.listen).collect();
-        let (place, index) = (Place::new("s4", free_address(), &peers), cluster.nodes[0].status().last_applied);
-        cluster.nodes.push(place.joined().await);
-        until("it has caught up", &cluster.nodes[3], |status| status.last_applied >= index).await;
-        cluster.assert_saved(3).await;
-        let repaired: Vec<_> = cluster.nodes.iter().map(|node| node.registry().repaired_rooms()).collect();
-        assert!(repaired.contains(&1) && repaired[3] == 0, "{repaired:?}");
-        cluster.stop().await;
+    let mut cluster = cluster(3).await;
+    for at in 0..3 {
+        eventually("the room is written", || is_in_packs(cluster.data_dir(at), at)).await;
+        damage_room(cluster.data_dir(at), at);
     }
+    let peers: Vec<_> = cluster.places.iter().map(|place| place.config.listen).collect();
+    let (place, index) = (Place::new("s4", free_address(), &peers), cluster.nodes[0].status().last_applied);
+    cluster.nodes.push(place.joined().await);
+    until("it has caught up", &cluster.nodes[3], |status| status.last_applied >= index).await;
+    cluster.assert_saved(3).await;
+    let repaired: Vec<_> = cluster.nodes.iter().map(|node| node.registry().repaired_rooms()).collect();
+    assert!(repaired.contains(&1) && repaired[3] == 0, "{repaired:?}");
+    cluster.stop().await;
 }
 
 #[tokio::test]

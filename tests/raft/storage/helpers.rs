@@ -24,7 +24,7 @@ use roomraft::{
 };
 
 const LEADER: LeaderId<u64, u64> = LeaderId { term: 1, node_id: 7 };
-/// The entry that raises the data format. Earlier Raft snapshots are full ones, and later ones are checkpoints.
+/// The entry that raises the data format.
 pub(crate) const RAISED_AT: u64 = 100;
 /// The entries that register rarely saved rooms. Those keep old packs in use.
 const QUIET_ROOMS: Range<u64> = 3..9;

@@ -3,7 +3,7 @@
 mod crash;
 mod file_check;
 mod first_start;
-mod helpers;
+pub(crate) mod helpers;
 mod power_cuts;
 mod restart;
 mod sequences;

@@ -13,9 +13,11 @@ use tempfile::TempDir;
 use super::helpers::{
     RAISED_AT, append, check_rooms, image, install, log_id, open, outgoing, read_all, run, save_snapshot, start,
 };
-use crate::files::{copy, damage_snapshot, files, flip_bit, snapshot_file, use_layout_without_packs};
+use crate::files::{
+    copy, damage_snapshot, files, flip_bit, snapshot_file, use_full_snapshot, use_layout_without_packs,
+};
 
-/// Log indexes for Raft snapshots: a full one, a full one just before the format is raised, and a checkpoint.
+/// Log indexes for Raft snapshots: in an old format, just before the format is raised, and after that.
 const SNAPSHOTS: [u64; 3] = [20, RAISED_AT - 2, RAISED_AT + 20];
 
 async fn assert_holds(storage: &Storage, expected: &[Record]) {
@@ -23,7 +25,8 @@ async fn assert_holds(storage: &Storage, expected: &[Record]) {
     assert_eq!(check_rooms(storage).await.pop(), None);
 }
 
-/// A cleanly closed data directory with a Raft snapshot, later entries, and a purged log.
+/// A cleanly closed data directory with a Raft snapshot, later entries, and a purged log. Before the format is raised,
+/// the snapshot is a full one, as in old data.
 struct Stopped {
     folder: TempDir,
     image: Vec<Record>,
@@ -36,11 +39,14 @@ impl Stopped {
         let storage = open(folder.path()).await.expect("opened");
         run(&storage, 0, snapshot).await;
         save_snapshot(&storage).await;
-        assert_eq!(folder.path().join("checkpoint").exists(), snapshot >= RAISED_AT);
+        let full = read_all(outgoing(&storage).await).await;
         storage.log().purge(log_id(snapshot - 5)).await.expect("purged");
         run(&storage, snapshot + 1, last).await;
         let image = image(&storage);
         storage.close().await.expect("closed");
+        if snapshot < RAISED_AT {
+            use_full_snapshot(folder.path(), snapshot, &full);
+        }
         Self { folder, image, last }
     }
 

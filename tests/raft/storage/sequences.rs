@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     files::MB,
-    rooms::{FORMATS, Rooms},
+    rooms::Rooms,
     time::{DAY, idle, idle_after},
 };
 
@@ -22,7 +22,7 @@ const STEPS: usize = 80;
 #[tokio::test]
 async fn rooms_read_back_and_packs_stay_bounded() {
     let seeds = std::env::var("STORAGE_SEEDS").map_or(2, |count| count.parse().expect("a number"));
-    for (seed, format) in (0..seeds).zip(FORMATS.into_iter().cycle()) {
+    for (seed, format) in (0..seeds).zip([Format::Seventh, Format::NEWEST].into_iter().cycle()) {
         println!("seed {seed}");
         follow(format, &mut StdRng::seed_from_u64(seed)).await;
     }

@@ -80,7 +80,7 @@ pub(crate) fn run(seed: u64, game: Option<Game>, round_trip_ms: u64, chosen: imp
     let players = if game.is_some() { 0 } else { draws.random_range(2..12) };
     let mut cluster = Cluster::with_game(seed, (nodes, voters), players, game);
     cluster.session = game.map(|game| Session::new(game, seed, &cluster, &faults, &Bug::draw(seed)));
-    copies::choose_older(&cluster, &mut for_copies);
+    copies::choose_loners(&cluster, &mut for_copies);
     witnesses::choose_watched(&mut cluster, &mut further);
     set_distance(&cluster, &(0..nodes).collect::<Vec<_>>(), round_trip_ms);
     cluster.run(&faults);

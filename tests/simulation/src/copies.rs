@@ -11,11 +11,11 @@ use crate::{
 /// Time allowed after a fault for servers to re-register and reconnect to their partners.
 const RECOVERED_MS: u64 = 5_000;
 
-/// In a quarter of the runs, makes random nodes behave like the last release.
-pub(crate) fn choose_older(cluster: &Cluster, dice: &mut StdRng) {
+/// In a quarter of the runs, gives random nodes no partners, as if they had no relay.
+pub(crate) fn choose_loners(cluster: &Cluster, dice: &mut StdRng) {
     let share = if dice.random_bool(0.25) { 0.4 } else { 0.0 };
-    let older = (0..cluster.nodes.len()).filter(|_| dice.random_bool(share));
-    cluster.world.rules(|rules| rules.timelines.older.extend(older));
+    let loners = (0..cluster.nodes.len()).filter(|_| dice.random_bool(share));
+    cluster.world.rules(|rules| rules.timelines.loners.extend(loners));
 }
 
 /// Generates extra faults that exercise standbys. For some of the faults in `others`, cuts a random node off from its

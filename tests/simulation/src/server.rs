@@ -59,7 +59,7 @@ pub(crate) struct Server {
     pub(crate) world: Arc<World>,
     pub(crate) adapter: Arc<RaftAdapter>,
     pub(crate) manager: DistributedRoomManager,
-    /// The server's connections to its partners. `None` if the server emulates the previous release.
+    /// The server's connections to its partners. `None` if it has none.
     pub(crate) partners: Option<Partners>,
     pub(crate) queue: Option<QueueEntrance>,
     pub(crate) seed: u64,
@@ -97,7 +97,7 @@ impl Server {
         config.machine = Some(machine);
         let adapter = Arc::new(RaftAdapter::new(RaftOptions { clock: clock.clone(), ..RaftOptions::new(config) }));
         let mut metadata = Metadata::EMPTY;
-        if !common.world.rules(|rules| rules.timelines.older.contains(&node)) {
+        if !common.world.rules(|rules| rules.timelines.loners.contains(&node)) {
             metadata = Attribute::publish(&partners_address(node).to_string(), None, &metadata);
         }
         let options = ManagerOptions {

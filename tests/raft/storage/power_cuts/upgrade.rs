@@ -12,8 +12,8 @@ use super::{
     writer::{DATA, Orders},
 };
 use crate::{
-    files::{files, find, use_layout_without_packs},
-    storage::helpers::{RAISED_AT, log_id, open, run, save_snapshot},
+    files::{files, find, use_full_snapshot, use_layout_without_packs},
+    storage::helpers::{RAISED_AT, log_id, open, outgoing, read_all, run, save_snapshot},
 };
 
 pub(crate) async fn record(folder: &Path) -> Round {
@@ -47,8 +47,10 @@ async fn prepare(data: &Path) {
     let storage = open(data).await.expect("opened");
     run(&storage, 0, 90).await;
     save_snapshot(&storage).await;
+    let full = read_all(outgoing(&storage).await).await;
     storage.log().purge(log_id(90)).await.expect("purged");
     run(&storage, 91, RAISED_AT - 1).await;
     storage.close().await.expect("closed");
+    use_full_snapshot(data, 90, &full);
     use_layout_without_packs(data);
 }

@@ -12,8 +12,8 @@ pub(crate) struct Timelines {
     rolled_back: BTreeSet<Moment>,
     /// For each room, the state version of the standby copy that the next takeover must restore.
     copies: BTreeMap<String, Moment>,
-    /// The nodes that emulate the previous release, which has no partners or standby copies.
-    pub(crate) older: BTreeSet<usize>,
+    /// The nodes that have no partners or standby copies.
+    pub(crate) loners: BTreeSet<usize>,
 }
 
 #[derive(Debug, Default)]
@@ -61,7 +61,7 @@ impl Timelines {
         }
         let (last_epoch, last_moment) = std::mem::replace(&mut timeline.head, (epoch, moment));
         timeline.begun.insert(epoch, moment);
-        let (is_restart, has_copies) = (epoch == last_epoch, !self.older.contains(&node));
+        let (is_restart, has_copies) = (epoch == last_epoch, !self.loners.contains(&node));
         if self.rolled_back.contains(&moment) {
             return Err(format!("room {room} goes on from moment {moment}, which a panic had rolled back"));
         }
