@@ -104,7 +104,7 @@ impl RawSnapshot {
     }
 
     /// Encodes the snapshot as the JSON of a [`RoomSnapshot`]. Logins are added in an extra field as far as `bytes_max`
-    /// allows; older releases ignore that field.
+    /// allows.
     ///
     /// # Errors
     /// [`AdapterError::TooLarge`] above `bytes_max`; [`Rejection::Invalid`] if decoding the JSON would fail.

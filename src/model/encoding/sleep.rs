@@ -49,7 +49,7 @@ impl Sleep {
         RoomUpdate { state: Some(RoomState::Parked), metadata: Some(metadata), ..RoomUpdate::default() }
     }
 
-    /// Reverses [`to_update`](Self::to_update). Earlier releases send no `wall_ms`.
+    /// Reverses [`to_update`](Self::to_update). Old logs have no `wall_ms`.
     pub(crate) fn of_update(update: &RoomUpdate) -> Option<(Self, u64, Option<u64>)> {
         let order = update.metadata.as_ref().filter(|_| update.state == Some(RoomState::Parked))?.value(ASLEEP)?;
         Some((Self::of_note(order[0].as_str()?)?, order[1].as_u64()?, order[2].as_u64()))

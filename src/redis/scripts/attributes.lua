@@ -3,8 +3,8 @@
 --   attributes   zset    a member is a term, then the room's member of `open`; all scores are 0
 --   indexing     string  while the index is rebuilt: the number of the last room that was added
 --
--- Scripts of earlier releases change rooms and leave the index as it is. Therefore it is used only while the shard's clock
--- has CLOCK_MARK, which they drop, and while it has as many rooms as `open`. Otherwise joins read `open`, and the
+-- In old data the index is missing or stale. Therefore it is used only while the shard's clock
+-- has CLOCK_MARK, which that data lacks, and while it has as many rooms as `open`. Otherwise joins read `open`, and the
 -- index is rebuilt.
 local ATTRIBUTES = base .. 'attributes'
 

@@ -2,7 +2,7 @@
 --
 --   call:ID           hash: json, service, bytes, reply_to, attempts, unfinished, error, state
 --   waiting:SERVICE   ids, by the time at which they can be claimed
---   untried:SERVICE   those without attempts. Earlier releases neither add nor remove them.
+--   untried:SERVICE   those without attempts. In old data it is incomplete or stale.
 --   failed:SERVICE    ids, by the time at which they are deleted
 --   bytes             hash: the size of each service's calls
 

@@ -72,7 +72,7 @@ local function sweep_keys(limit)
   end
 end
 
--- Begins the clock of a shard whose index of attributes is kept up to date. Earlier releases read it as the same number.
+-- Begins the clock of a shard whose index of attributes is kept up to date.
 local CLOCK_MARK = '0'
 
 local function is_marked(clock)
@@ -80,7 +80,7 @@ local function is_marked(clock)
 end
 
 -- Whether a shard's clock was last written by a release that leaves end marks: see `recovery.lua`. Those begin it with
--- '00' in place of CLOCK_MARK, or else with '+'. Earlier releases read the same number, and drop that prefix.
+-- '00' in place of CLOCK_MARK, or else with '+'. The clock of old data has neither.
 local function has_end_marks(clock)
   return clock == '' or string.sub(clock, 1, 2) == '00' or string.sub(clock, 1, 1) == '+'
 end

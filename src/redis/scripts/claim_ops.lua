@@ -146,7 +146,7 @@ local function claim_due()
     if room and place_of(room).wakes then
       room_ids[#room_ids + 1] = room.id
     else
-      -- An earlier release has woken or removed it.
+      -- Old data has entries of rooms that were woken or removed.
       redis.call('ZREM', base .. 'wakes', member)
     end
   end

@@ -5,7 +5,7 @@
 --                     from:SHARD  the number of the last departure that has arrived from that shard
 --                     waits       counts the waits for replicas: see `replication.lua`
 --
--- Until a departure is delivered, `room:ID` has only the field `leaving`, so older releases see that the id is taken.
+-- Until a departure is delivered, `room:ID` has only the field `leaving`, so the id stays taken.
 
 -- How many rooms of each index one call lists: heartbeats wait while it runs.
 local LISTED_CHUNK = 200

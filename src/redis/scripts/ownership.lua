@@ -121,7 +121,7 @@ local function take_over(room, claimant_id, claimant) -- rare
   take_settings(room, claimant, changes)
   local from, was_asleep = room.owner or room.last, room.standing == 'asleep'
   if was_asleep then
-    -- Older releases put unused rooms to sleep, and a woken room does not report its first use.
+    -- In old data unused rooms sleep, and a woken room does not report its first use.
     changes.unused_as_of = false
   end
   change_room(room, changes)
@@ -183,7 +183,7 @@ end
 local function retry_member(member)
   local room = read_room(id_of(member))
   local due = room and retry_time(room)
-  -- Earlier releases change and remove rooms without updating this index.
+  -- In old data this index is stale.
   if not due then
     redis.call('ZREM', base .. 'retries', member)
   elseif due > now then

@@ -209,7 +209,7 @@ local function reject_outdated(room)
   reject('SnapshotOutdated', about)
 end
 
--- A room is unused while `unused_as_of` names its last save. Older releases report no use, but their saves end that.
+-- A room is unused while `unused_as_of` names its last save. In old data, only a later save shows its use.
 local function keep_unused(room, next_save)
   if room.unused_as_of then
     write_hash(room_key(room.id), room, { unused_as_of = room.unused_as_of == (room.snap_by or '') and next_save })

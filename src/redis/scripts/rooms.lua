@@ -10,7 +10,7 @@
 --   open, open:REG    zset    those of them that take players
 --   orphaned, parked  zset    rooms without an owner, by the time when they became so
 --   failed            zset    rooms that several servers could not restore
---   retries           zset    failed rooms, by the time of their retry; not in `due`, where earlier releases would delete them
+--   retries           zset    failed rooms, by the time of their retry
 --   lost              zset    orphaned rooms that cannot be restored: they have no snapshot
 --   offered:REG       zset    rooms of other servers that are offered to this registration
 --   due               zset    r<room> and s<seat><room> by their deadlines

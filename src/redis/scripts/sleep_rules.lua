@@ -10,7 +10,7 @@ local SCORES = { keep = 2 ^ 52, awake = 2 ^ 52 + 1, undeclared = 2 ^ 52 + 2 }
 -- How many rooms one call adds to `asleep_since`: heartbeats wait while it runs.
 local SCANNED_CHUNK = 250
 
--- The highest score up to `limit`. Removes the entries of ended registrations, which older releases leave behind.
+-- The highest score up to `limit`. Removes the entries of ended registrations, which old data has.
 local function highest_score(limit)
   while true do
     local reg, score = unpack(redis.call('ZRANGE', DECLARED, text(limit), 0, 'BYSCORE', 'REV', 'LIMIT', 0, 1, 'WITHSCORES'))
@@ -65,8 +65,8 @@ local function is_confirmed(ttl)
   return highest_score(SCORES.undeclared) == ttl
 end
 
--- Corrects a room's entries in the indexes of sleep, and returns the room if it sleeps. Older releases wake rooms and
--- put them to sleep without updating `asleep_since`.
+-- Corrects a room's entries in the indexes of sleep, and returns the room if it sleeps. In old data,
+-- `asleep_since` is incomplete or stale.
 local function reindexed(member)
   local room = read_room(id_of(member))
   if room and member_of(room) == member and sleep_of(room) then
