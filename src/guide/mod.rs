@@ -5,7 +5,7 @@
 //! - **Connect:** [`browser`], [`rust`], [`csharp`], [`godot`]
 //! - **Embed:** [`embedding`], [`own_connections`], [`own_adapter`]
 //! - **Run:** [`deployment`], [`redis`], [`sizing`], [`operation`], [`troubleshooting`], [`emergencies`], [`upgrades`]
-//! - **Look up:** [`limits`], [`failures`], [`fast_failover`], [`earlier_releases`], [`settings`], [`commands`], [`metrics`], [`problems`], [`routes`]
+//! - **Look up:** [`limits`], [`failures`], [`fast_failover`], [`settings`], [`commands`], [`metrics`], [`problems`], [`routes`]
 //!
 #![doc = include_str!("overview.svg")]
 
@@ -23,7 +23,7 @@ macro_rules! pages {
 }
 
 pages! {
-    browser colyseus commands contents csharp databases delivery deployment earlier_releases embedding emergencies
+    browser colyseus commands contents csharp databases delivery deployment embedding emergencies
     failures fast_failover first_game godot going_public how_it_works html_game lasting_rooms limits logins matchmaking
     metrics operation own_adapter own_connections problems ranked redis requests rooms routes rust script_libraries
     script_requests script_state scripts settings sizing steps sync testing three_machines troubleshooting typescript

@@ -193,7 +193,7 @@ fn release_history_is_only_in_the_upgrade_notes() {
     let versions = earlier.lines().filter_map(|row| words(row).next());
     let names: BTreeSet<_> = versions.chain(between(earlier, "| `", "`")).collect();
     let mut mentions = Vec::new();
-    for page in pages().filter(|page| !page.ends_with("upgrades.md") && !page.ends_with("earlier_releases.md")) {
+    for page in pages().filter(|page| !page.ends_with("upgrades.md")) {
         let text = read(&page);
         let formats = text.split("ata format ").skip(1).filter_map(|rest| words(rest).next()?.parse::<u8>().ok());
         mentions.extend(formats.map(|format| format!("{}: format {format}", page.display())));
