@@ -47,24 +47,6 @@ local function needs_sleep_rule()
   return redis.call('EXISTS', SLEEP_RULE, base .. 'asleep') > 0 and '1' or '0'
 end
 
--- Whether the shard has servers, all have declared their rule, and none wants more than `ttl`.
-local function is_confirmed(ttl)
-  if highest_score(SCORES.undeclared) ~= ttl then
-    return false
-  end
-  -- The servers of older releases are known only as claimants.
-  local known = {}
-  for _, reg in ipairs(redis.call('ZRANGE', DECLARED, 0, -1)) do
-    known[string.match(reg, '^(.*)@%d+$')] = true
-  end
-  for _, server_id in ipairs(redis.call('SMEMBERS', base .. 'claimants')) do
-    if not known[server_id] then
-      await_sleep_rule(server_id)
-    end
-  end
-  return highest_score(SCORES.undeclared) == ttl
-end
-
 -- Corrects a room's entries in the indexes of sleep, and returns the room if it sleeps. In old data,
 -- `asleep_since` is incomplete or stale.
 local function reindexed(member)
@@ -125,7 +107,8 @@ end
 
 local function expire_sleeping_rooms()
   local due, ttl = overslept_rooms()
-  if not due or not is_confirmed(ttl) then
+  -- The shard must have servers, all must have declared their rule, and none may want more than `ttl`.
+  if not due or highest_score(SCORES.undeclared) ~= ttl then
     return
   end
   for _, member in ipairs(due) do

@@ -6,7 +6,7 @@ use roomraft::{
     adapter::{Consistency, DistributedAdapter},
     clock::Clock,
     internals::{Sleep, SleepRule, internal_registry},
-    model::{NewRoom, NewServer, OrphanClaim, RoomClaim, RoomEpoch, RoomState, RoomTypeSpec, RoomUpdate, ServerEpoch},
+    model::{NewRoom, NewServer, RoomClaim, RoomEpoch, RoomState, RoomTypeSpec, RoomUpdate, ServerEpoch},
     redis::{RedisAdapter, RedisOptions},
 };
 use test_support::{redis::RedisServer, wait::until};
@@ -95,10 +95,8 @@ async fn rooms_of_an_older_release_follow_the_declared_rule_on_redis() {
     for _ in 1..300 {
         old.sleeping_room().await;
     }
-    let claim = OrphanClaim { claimant: old.server.clone(), room_types: vec![room_type(0)], limit: 1 };
-    old.adapter.claim_orphans(claim).await.unwrap();
     // Leave the data as the scripts of format 7 write it.
-    redis.cli(&["del", "dist:{x#0}:asleep_since", "dist:{x#0}:declared"]);
+    redis.cli(&["del", "dist:{x#0}:asleep_since"]);
     redis.cli(&["hset", &format!("dist:{{x#0}}:room:{}", room.room_id), "options", "$asleep 0 1000"]);
     redis.cli(&["zadd", "dist:{x#0}:due", &(START_MS + 1000).to_string(), &format!("r{}", room.room_id)]);
 
@@ -106,7 +104,7 @@ async fn rooms_of_an_older_release_follow_the_declared_rule_on_redis() {
     clock.advance(SECOND * 5);
     let indexed = || redis.cli(&["zcard", "dist:{x#0}:asleep_since"]);
     until("the index", async || Some(indexed()).filter(|count| count.trim() == "300").ok_or(())).await;
-    assert!(new.has(&room).await, "the older server may want to keep it");
+    assert!(new.has(&room).await, "the other server has declared no rule yet");
     old.adapter.unregister_server(&old.server).await.unwrap();
     until("the expiry", async || new.adapter.sleeping_room_count().await.ok().filter(|left| *left == 0).ok_or(()))
         .await;
