@@ -6,8 +6,11 @@ use std::{io, net::SocketAddr};
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum GatewayError {
-    /// The gateway cannot listen on the address, or with these options.
-    #[error("cannot listen on {address} for players: {source}{}", advice(source))]
+    /// An option cannot be used.
+    #[error("cannot listen for players: {0}")]
+    Option(String),
+    /// The gateway cannot listen on the address.
+    #[error("cannot listen on {address} for players: {source}: give --gateway another address, or stop what uses it")]
     Bind {
         /// The address that could not be bound.
         address: SocketAddr,
@@ -24,22 +27,4 @@ pub enum GatewayError {
         /// The underlying error.
         source: io::Error,
     },
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct InvalidOption(String);
-
-impl GatewayError {
-    /// Programs match this enum exhaustively, so an option has no variant of its own.
-    pub(super) fn invalid_option(address: SocketAddr, problem: String) -> Self {
-        Self::Bind { address, source: io::Error::new(io::ErrorKind::InvalidInput, InvalidOption(problem)) }
-    }
-}
-
-fn advice(source: &io::Error) -> &'static str {
-    match source.get_ref() {
-        Some(cause) if cause.is::<InvalidOption>() => "",
-        _ => ": give --gateway another address, or stop what uses it",
-    }
 }
