@@ -8,6 +8,7 @@ use std::{
 use toml::de::DeTable;
 
 use super::{LogFormat, NodeArguments};
+use crate::util::saved_text::text_file;
 
 impl LogFormat {
     pub(crate) fn of_refused_settings(given: &NodeArguments) -> Self {
@@ -38,7 +39,7 @@ fn flag_value<'a>(words: &'a [String], flag: &str) -> Option<&'a str> {
 
 /// Reads `log-format` from the configuration file. Parses each line separately, to tolerate syntax errors elsewhere.
 fn file_value(file: &Path) -> Option<String> {
-    let text = std::fs::read_to_string(file).ok()?;
+    let text = text_file::read(file).ok()?;
     text.lines().find_map(|line| {
         let table = DeTable::parse(line).ok()?.into_inner();
         table.get("log-format")?.get_ref().as_str().map(str::to_owned)
