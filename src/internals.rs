@@ -8,7 +8,7 @@ pub use crate::client::{
 #[cfg(feature = "quic")]
 pub use crate::quic::{
     accept::StreamHandler,
-    endpoint::{Endpoint, LinkLimits},
+    endpoint::Endpoint,
     hello::{Hello, Identity},
     peer::Peer,
 };

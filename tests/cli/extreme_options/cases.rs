@@ -6,7 +6,6 @@ use roomraft::{
     adapter::{MemoryOptions, SnapshotTerms},
     client::ClientConfig,
     gateway::GatewayConfig,
-    internals::LinkLimits,
     prelude::*,
     raft::{RaftTiming, SnapshotLimits},
 };
@@ -22,7 +21,6 @@ pub(super) struct Setup {
     pub(super) memory: MemoryOptions,
     pub(super) raft: RaftOptions,
     pub(super) redis: RedisOptions,
-    pub(super) link: LinkLimits,
     pub(super) tick_rate: u32,
     pub(super) rooms_per_address: usize,
     pub(super) store_quota: u64,
@@ -151,8 +149,4 @@ pub(super) fn of_redis(base: &Setup) -> Vec<Case> {
         urls user password tls prefix snapshots channel node_id clock
     });
     redis.chain(fields!(base, redis.snapshots: SnapshotTerms { bytes_max ttl; })).collect()
-}
-
-pub(super) fn of_links(base: &Setup) -> Vec<Case> {
-    fields!(base, link: LinkLimits { silence_max streams_max; }).collect()
 }

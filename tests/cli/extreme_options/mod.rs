@@ -13,12 +13,10 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream};
-use quinn::{RecvStream, SendStream};
 use roomraft::{
     adapter::{Consistency, MemoryOptions},
     client::{Client, ClientConfig, Event, JoinOptions},
     gateway::GatewayConfig,
-    internals::{Endpoint, Hello, Identity, LinkLimits, Peer, StreamHandler},
     model::NodeId,
     prelude::*,
 };
@@ -62,7 +60,6 @@ fn base() -> Setup {
         memory: MemoryOptions::default(),
         raft: RaftOptions::new(RaftConfig::new("s0".parse().expect("an id"), "unset".into(), security)),
         redis: RedisOptions::new(["unset"]),
-        link: LinkLimits::default(),
         tick_rate: 0,
         rooms_per_address: 0,
         store_quota: 0,
@@ -179,33 +176,6 @@ async fn extreme_options_on_redis_work_or_are_refused() {
         let adapter =
             |id| RedisAdapter::new(RedisOptions { node_id: NodeId(id), ..options.clone() }).accept_no_aof(true);
         run(case, vec![Arc::new(adapter(1)), Arc::new(adapter(2))]).await
-    })
-    .await;
-}
-
-struct Silent;
-
-#[roomraft::async_trait]
-impl StreamHandler for Silent {
-    async fn handle(&self, _: Hello, _: SendStream, _: RecvStream) {}
-}
-
-#[tokio::test]
-async fn extreme_link_limits_let_endpoints_connect() {
-    assert_all(cases::of_links(&base()), 1, async |Case { setup, is_large, .. }| {
-        let bind = |id| -> Outcome<_> {
-            let identity = Identity::new(NodeId(id), format!("s{id}").parse()?, None);
-            Ok(Endpoint::bind_with(setup.link, free_address(), identity, &setup.raft.node.security)?)
-        };
-        let (server, client) = (bind(1)?, bind(2)?);
-        server.serve(Arc::new(Silent));
-        let peer = Peer::new(client, server.local_addr()?.to_string());
-        if *is_large {
-            until("a connection", async || peer.hello().await).await;
-        } else {
-            let _ = timeout(SHORT_TRY, peer.hello()).await;
-        }
-        Ok(())
     })
     .await;
 }
