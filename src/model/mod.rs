@@ -12,6 +12,8 @@ pub(crate) mod internal_events;
 mod json_only;
 mod load;
 mod login;
+#[cfg(any(feature = "raft", feature = "gateway"))]
+pub(crate) mod member;
 mod metadata;
 mod migration;
 mod numbers;

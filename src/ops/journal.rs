@@ -7,7 +7,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use super::{NodeView, Role};
+use super::NodeView;
 use crate::{
     adapter::{DistributedAdapter, EventItem},
     clock::Clock,
@@ -98,7 +98,7 @@ impl Journal {
                 let at = Clock::system().wall_ms();
                 let detail = format!("term {}", cluster.term);
                 self.note(Entry { at, kind: "leader", server_id: Some(leader), room_id: None, detail, count: 1 });
-            } else if cluster.role == Role::None && cluster.quorum {
+            } else if cluster.role.is_none() && cluster.quorum {
                 return;
             }
             tokio::time::sleep(PAUSE).await;

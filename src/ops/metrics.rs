@@ -13,13 +13,14 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    OpsState, Role,
+    OpsState,
     metric_names::{COUNTERS, GAUGES, HISTOGRAMS, OTHER_COUNTERS},
     status::{affected, failed_rooms},
 };
 use crate::{
     adapter::{Freshness, Totals},
     health::ProblemKind,
+    model::member::RaftRole,
 };
 
 /// The timeout for reading the registry. A scrape must succeed even while Redis is down. Otherwise no alert could
@@ -111,8 +112,8 @@ async fn refresh_node(state: &OpsState) {
     set("roomraft_ready", u64::from(state.node.readiness().await.is_ok()));
     let tasks = Handle::current().metrics().num_alive_tasks();
     gauge!("roomraft_tasks", "runtime" => "players").set(float(tasks as u64));
-    if cluster.role != Role::None {
-        set("roomraft_raft_leader", u64::from(cluster.role == Role::Leader));
+    if let Some(role) = cluster.role {
+        set("roomraft_raft_leader", u64::from(role == RaftRole::Leader));
         if cluster.cluster_id.is_some() {
             // Export the term only after the node has joined. A jump from term 0 would look like many elections.
             set("roomraft_raft_term", cluster.term);

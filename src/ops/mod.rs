@@ -45,7 +45,7 @@ use tower_http::timeout::TimeoutLayer;
 pub(crate) use listener::OpsListener;
 pub(crate) use metrics::install_metrics;
 pub(crate) use state::{NodeControl, NodeView, OpsState};
-pub(crate) use status::{ClusterStatus, MemberStatus, Role};
+pub(crate) use status::ClusterStatus;
 pub use token::OpsToken;
 
 use self::{

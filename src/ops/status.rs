@@ -8,54 +8,23 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use futures_util::future::try_join;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use tokio::time::timeout;
 
 use super::OpsState;
 use crate::{
     adapter::{Consistency, StoreStatus, Totals},
     health::ProblemKind,
-    model::{ServerId, ServerRegistration},
+    model::{
+        ServerId, ServerRegistration,
+        member::{MemberStatus, RaftRole},
+    },
     registry::Format,
     room::HealthFinding,
 };
 
 /// The timeout for reading the registry; the operators' page waits 5 s for the whole status.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The role of a node in its cluster.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Role {
-    /// The node is the Raft leader.
-    Leader,
-    /// The node replicates the leader's log and votes.
-    Follower,
-    /// The node replicates the leader's log but does not vote.
-    Learner,
-    /// The node is requesting votes in an election.
-    Candidate,
-    /// There is no Raft cluster.
-    #[default]
-    None,
-}
-
-/// A member of the cluster as this node knows it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct MemberStatus {
-    /// The member's Raft id. A string, because it can be too large for a JSON number.
-    pub node_id: String,
-    /// The member's server id.
-    pub server_id: Option<ServerId>,
-    /// The address that other nodes connect to.
-    pub addr: String,
-    /// Whether the member is a voter.
-    pub voter: bool,
-    /// Whether this node can reach the member.
-    pub reachable: bool,
-    /// Replication lag in log entries. Only known on the leader.
-    pub lag: Option<u64>,
-}
 
 /// A node's state in its cluster. The default is for a node without the raft backend.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -64,8 +33,9 @@ pub struct ClusterStatus {
     pub cluster_id: Option<String>,
     /// This node's id, as text; `None` on the memory backend.
     pub node_id: Option<String>,
-    /// This node's role.
-    pub role: Role,
+    /// This node's role; `None` without the raft backend.
+    #[serde(serialize_with = "role_or_none")]
+    pub role: Option<RaftRole>,
     /// The current Raft term.
     pub term: u64,
     /// The leader's server; `None` without a quorum.
@@ -89,6 +59,14 @@ impl ClusterStatus {
         let (all, living) =
             voters.fold((0, 0), |(all, living), voter| (all + 1, living + usize::from(voter.reachable)));
         (all > 0).then(|| living.saturating_sub(all / 2 + 1))
+    }
+}
+
+#[expect(clippy::ref_option, clippy::trivially_copy_pass_by_ref, reason = "serde passes the field by reference")]
+fn role_or_none<S: Serializer>(role: &Option<RaftRole>, serializer: S) -> Result<S::Ok, S::Error> {
+    match role {
+        Some(role) => role.serialize(serializer),
+        None => serializer.serialize_str("none"),
     }
 }
 

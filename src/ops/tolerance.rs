@@ -1,12 +1,10 @@
 //! Decides whether a cluster still tolerates a failure once a member is removed. Pure.
 
-use super::status::MemberStatus;
+use crate::model::member::MemberStatus;
 
 /// Returns a warning if it does not. `removed` is a server id or a node id.
 pub(super) fn warning_without(members: &[MemberStatus], removed: &str) -> Option<String> {
-    let is_removed = |member: &MemberStatus| {
-        member.node_id == removed || member.server_id.as_ref().is_some_and(|id| id.as_str() == removed)
-    };
+    let is_removed = |member: &MemberStatus| member.node_id == removed || member.server_id == removed;
     let (voters, learners): (Vec<_>, Vec<_>) =
         members.iter().filter(|member| !is_removed(member)).partition(|member| member.voter);
     // The leader makes the number of voters odd again at once, if it has a learner.
@@ -26,7 +24,7 @@ mod tests {
     fn warns(members: &str) -> bool {
         let member = |(node, kind): (usize, char)| MemberStatus {
             node_id: node.to_string(),
-            server_id: None,
+            server_id: String::new(),
             addr: String::new(),
             voter: kind.eq_ignore_ascii_case(&'v'),
             reachable: kind.is_uppercase(),

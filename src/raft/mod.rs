@@ -39,9 +39,10 @@ mod storage;
 mod timing;
 mod types;
 
+pub use crate::model::member::{MemberStatus, RaftRole};
 pub use adapter::{RaftAdapter, RaftOptions};
 pub use config::{RaftConfig, RaftConfigError, RaftTiming, SnapshotLimits};
-pub use member::status::{MemberStatus, RaftRole, RaftStatus};
+pub use member::status::RaftStatus;
 #[cfg(feature = "gateway")]
 pub(crate) use membership::no_quorum_without;
 #[cfg(feature = "cli")]

@@ -2,8 +2,8 @@
 
 use crate::{
     model::ServerId,
-    ops::{ClusterStatus, MemberStatus, Role},
-    raft::{self, RaftAdapter, RaftRole, RaftStatus},
+    ops::ClusterStatus,
+    raft::{RaftAdapter, RaftRole, RaftStatus},
 };
 
 pub(super) fn in_quorum(raft: &RaftAdapter, holds_lease: bool) -> Result<(), String> {
@@ -20,29 +20,15 @@ pub(super) fn in_quorum(raft: &RaftAdapter, holds_lease: bool) -> Result<(), Str
 }
 
 pub(super) fn cluster_status(status: RaftStatus) -> ClusterStatus {
-    let server = |name: String| ServerId::new(name).ok();
-    let member = |member: raft::MemberStatus| MemberStatus {
-        node_id: member.node_id,
-        server_id: server(member.server_id),
-        addr: member.addr,
-        voter: member.voter,
-        reachable: member.reachable,
-        lag: member.lag,
-    };
     ClusterStatus {
         cluster_id: status.cluster_id,
         node_id: Some(status.node_id),
-        role: match status.role {
-            RaftRole::Leader => Role::Leader,
-            RaftRole::Follower => Role::Follower,
-            RaftRole::Learner => Role::Learner,
-            RaftRole::Candidate => Role::Candidate,
-        },
+        role: Some(status.role),
         term: status.term,
-        leader: status.leader.and_then(server),
+        leader: status.leader.and_then(|name| ServerId::new(name).ok()),
         quorum: status.quorum,
         last_applied: status.last_applied,
-        members: status.members.into_iter().map(member).collect(),
+        members: status.members,
         busy: status.busy,
     }
 }
@@ -51,25 +37,26 @@ pub(super) fn cluster_status(status: RaftStatus) -> ClusterStatus {
 pub(super) fn without_stale_leader(status: ClusterStatus, holds_lease: bool) -> ClusterStatus {
     let voters = || status.members.iter().filter(|member| member.voter);
     let reaches_majority = 2 * voters().filter(|voter| voter.reachable).count() > voters().count();
-    let leads = status.role == Role::Leader;
+    let leads = status.role == Some(RaftRole::Leader);
     // Contact with the leader does not prove a quorum, because both nodes may be in a minority partition. A valid lease
     // does, because the leader needs a majority to renew it.
     if status.quorum && (leads || reaches_majority || holds_lease) {
         return status;
     }
-    let role = if leads { Role::Follower } else { status.role };
+    let role = if leads { Some(RaftRole::Follower) } else { status.role };
     ClusterStatus { role, leader: None, quorum: false, ..status }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::raft::MemberStatus;
 
     /// Returns the status that one of five voters reports, as `(role, knows_leader, has_quorum)`.
-    fn reported(role: Role, quorum: bool, reachable: usize, holds_lease: bool) -> (Role, bool, bool) {
+    fn reported(role: RaftRole, quorum: bool, reachable: usize, holds_lease: bool) -> (RaftRole, bool, bool) {
         let member = |number: usize| MemberStatus {
             node_id: number.to_string(),
-            server_id: None,
+            server_id: String::new(),
             addr: String::new(),
             voter: true,
             reachable: number < reachable,
@@ -77,23 +64,27 @@ mod tests {
         };
         let leader = ServerId::new("s1").ok();
         let members = (0..5).map(member).collect();
-        let status = ClusterStatus { role, leader, quorum, members, ..ClusterStatus::default() };
+        let status = ClusterStatus { role: Some(role), leader, quorum, members, ..ClusterStatus::default() };
         let status = without_stale_leader(status, holds_lease);
-        (status.role, status.leader.is_some(), status.quorum)
+        (status.role.unwrap(), status.leader.is_some(), status.quorum)
     }
 
     #[test]
     fn no_leader_is_reported_without_a_majority() {
-        let leaderless = (Role::Follower, false, false);
-        assert_eq!(reported(Role::Leader, false, 2, true), leaderless);
-        assert_eq!(reported(Role::Follower, false, 1, true), leaderless);
-        assert_eq!(reported(Role::Follower, true, 2, false), leaderless, "cut off together with the leader");
+        let leaderless = (RaftRole::Follower, false, false);
+        assert_eq!(reported(RaftRole::Leader, false, 2, true), leaderless);
+        assert_eq!(reported(RaftRole::Follower, false, 1, true), leaderless);
+        assert_eq!(reported(RaftRole::Follower, true, 2, false), leaderless, "cut off together with the leader");
     }
 
     #[test]
     fn view_shows_a_leader_while_it_has_a_majority() {
-        assert_eq!(reported(Role::Leader, true, 1, false), (Role::Leader, true, true), "before the first poll");
-        assert_eq!(reported(Role::Follower, true, 3, false), (Role::Follower, true, true));
-        assert_eq!(reported(Role::Follower, true, 2, true), (Role::Follower, true, true), "it reaches only the leader");
+        assert_eq!(reported(RaftRole::Leader, true, 1, false), (RaftRole::Leader, true, true), "before the first poll");
+        assert_eq!(reported(RaftRole::Follower, true, 3, false), (RaftRole::Follower, true, true));
+        assert_eq!(
+            reported(RaftRole::Follower, true, 2, true),
+            (RaftRole::Follower, true, true),
+            "it reaches only the leader"
+        );
     }
 }

@@ -5,52 +5,10 @@ use std::{collections::BTreeMap, time::Duration};
 use openraft::{RaftMetrics, ServerState};
 
 use crate::{
+    model::member::{MemberStatus, RaftRole},
     quic::ClusterId,
     raft::types::{Member, NodeNumber, SILENT_ADVICE, TypeConfig},
 };
-
-/// The role of a node in the Raft group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RaftRole {
-    /// The node is the leader.
-    Leader,
-    /// The node replicates the log and votes.
-    Follower,
-    /// The node replicates the log without voting, or is not a member yet.
-    Learner,
-    /// The node is requesting votes to become the leader.
-    Candidate,
-}
-
-impl RaftRole {
-    /// The role's name in `/status`.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Leader => "leader",
-            Self::Follower => "follower",
-            Self::Learner => "learner",
-            Self::Candidate => "candidate",
-        }
-    }
-}
-
-/// One member, as this node sees it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct MemberStatus {
-    /// The node id as 16 hexadecimal digits.
-    pub node_id: String,
-    /// The member's server id.
-    pub server_id: String,
-    /// The address at which peers connect to the member.
-    pub addr: String,
-    /// Whether the member is a voter.
-    pub voter: bool,
-    /// Whether the member has responded recently.
-    pub reachable: bool,
-    /// The member's lag in entries behind the highest known applied index; `None` if it is unreachable.
-    pub lag: Option<u64>,
-}
 
 /// The cluster as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
