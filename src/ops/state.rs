@@ -44,18 +44,12 @@ pub trait NodeControl: Send + Sync + 'static {
     async fn remove_member(&self, name: &str) -> Result<bool, String> {
         Err(format!("this node cannot remove members: ask another one to remove {name}"))
     }
-    /// Streams a backup of the cluster's state in chunks. The backup is invalid if any item is an error.
+    /// Streams a backup of the cluster's state in chunks. The backup is invalid if any item is an error. A partial one
+    /// may leave out damaged rooms.
     ///
     /// # Errors
     /// A human-readable reason why the backup could not be started.
-    async fn backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String>;
-    /// Streams a backup like [`backup`](Self::backup), but may leave out damaged rooms. By default it leaves out none.
-    ///
-    /// # Errors
-    /// As for `backup`.
-    async fn partial_backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
-        self.backup().await
-    }
+    async fn backup(&self, is_partial: bool) -> Result<mpsc::Receiver<io::Result<Bytes>>, String>;
 }
 
 /// State shared by the listener's request handlers.

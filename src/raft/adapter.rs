@@ -218,16 +218,8 @@ impl RaftAdapter {
         self.stream_backup(false).await
     }
 
-    /// Streams a backup like [`backup`](Self::backup), but goes on if no reachable node has an intact copy of a room.
-    /// The backup has only the names of such rooms.
-    ///
-    /// # Errors
-    /// `Unavailable` without a quorum.
-    pub async fn partial_backup(&self) -> AdapterResult<mpsc::Receiver<io::Result<Bytes>>> {
-        self.stream_backup(true).await
-    }
-
-    async fn stream_backup(&self, skips_damaged: bool) -> AdapterResult<mpsc::Receiver<io::Result<Bytes>>> {
+    /// With `skips_damaged`, goes on if no reachable node has an intact copy of a room, and writes only its name.
+    pub(crate) async fn stream_backup(&self, skips_damaged: bool) -> AdapterResult<mpsc::Receiver<io::Result<Bytes>>> {
         let calls = self.calls()?;
         calls.catch_up().await?;
         if !skips_damaged && let Err(error) = calls.registry().require_intact().await {

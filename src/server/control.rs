@@ -14,23 +14,18 @@ impl NodeControl for Parts {
         async fn drain(&self) -> DrainReport {
             self.manager.drain().await
         },
-        async fn backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
+        async fn backup(&self, is_partial: bool) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
             #[cfg(feature = "raft")]
             if let Some(raft) = self.raft() {
-                return raft.backup().await.map_err(|error| error.to_string());
+                return raft.stream_backup(is_partial).await.map_err(|error| error.to_string());
             }
+            #[cfg(not(feature = "raft"))]
+            let _ = is_partial;
             Err(match self.manager.adapter().name() {
                 "redis" => "the registry is in Redis: back up Redis instead".to_owned(),
                 "memory" => "this node keeps its registry in memory only: there is nothing to back up".to_owned(),
                 other => format!("the backend {other} has no backups"),
             })
-        },
-        async fn partial_backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
-            #[cfg(feature = "raft")]
-            if let Some(raft) = self.raft() {
-                return raft.partial_backup().await.map_err(|error| error.to_string());
-            }
-            self.backup().await
         },
         async fn leave(&self) -> Result<DrainReport, String> {
             #[cfg(feature = "raft")]

@@ -68,7 +68,7 @@ impl NodeControl for NoNode {
     async fn leave(&self) -> Result<DrainReport, String> {
         unreachable!()
     }
-    async fn backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
+    async fn backup(&self, _: bool) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
         unreachable!()
     }
 }

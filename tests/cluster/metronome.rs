@@ -223,7 +223,7 @@ impl NodeControl for View {
         Err("these servers stay".to_owned())
     }
 
-    async fn backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
+    async fn backup(&self, _: bool) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
         Err("these servers are not backed up".to_owned())
     }
 }
