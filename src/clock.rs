@@ -76,8 +76,7 @@ impl Clock {
 
     /// Returns a clock that follows this one and counts as a system clock, and a function that sets its error in
     /// milliseconds. Only for tests.
-    #[doc(hidden)]
-    pub fn shifted(self) -> (Self, impl Fn(i64)) {
+    pub(crate) fn shifted(self) -> (Self, impl Fn(i64)) {
         let offset = Arc::new(AtomicU64::new(0));
         let clock = Self { source: Source::Shifted(Arc::new(self), Arc::clone(&offset)), anchor: None };
         (clock, move |error_ms: i64| offset.store(error_ms.cast_unsigned(), Ordering::SeqCst))

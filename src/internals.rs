@@ -42,6 +42,7 @@ pub use crate::{
     util::key_order::KeyOrder,
     util::threads::do_everything_here,
 };
+use crate::{clock::Clock, model::RoomId, registry::Registry};
 #[cfg(feature = "gateway")]
 pub use crate::{
     matchmaking::entrance::{QueueEntrance, Search},
@@ -58,6 +59,27 @@ pub fn internal_registry(adapter: &dyn crate::adapter::DistributedAdapter) -> Op
     adapter.internal()
 }
 
+/// Returns the bytes that count against the quota.
+pub fn quota_usage(registry: &Registry) -> u64 {
+    registry.stored_bytes()
+}
+
+/// Returns a room's probation.
+pub fn probation<'a>(registry: &'a Registry, room_id: &RoomId) -> Option<&'a Probation> {
+    registry.room_details(room_id)?.probation.as_deref()
+}
+
+/// Returns a system clock that follows `clock`, and a function that sets its error in milliseconds.
+pub fn shifted(clock: Clock) -> (Clock, impl Fn(i64)) {
+    clock.shifted()
+}
+
+/// Like `Game::from_args`, with this command line.
+#[cfg(feature = "cli")]
+pub fn game_from(words: &[std::ffi::OsString]) -> crate::node::Game {
+    crate::node::Game::from_command_line(words)
+}
+
 /// Returns how many rooms have lost their last changes in the stop. A node exits with 1 unless it is 0.
 pub fn unsaved_rooms(manager: &crate::manager::DistributedRoomManager) -> usize {
     manager.unsaved_rooms()
@@ -67,7 +89,7 @@ pub fn unsaved_rooms(manager: &crate::manager::DistributedRoomManager) -> usize 
 #[cfg(feature = "gateway")]
 pub async fn exported_state(
     manager: &crate::manager::DistributedRoomManager,
-    room_id: &crate::model::RoomId,
+    room_id: &RoomId,
 ) -> crate::adapter::AdapterResult<serde_json::Value> {
     Ok(manager.export_room(room_id, false).await?.saved.value)
 }

@@ -45,9 +45,7 @@ impl Game {
         Self::from_command_line(&std::env::args_os().collect::<Vec<_>>())
     }
 
-    /// Like `from_args`, with an explicit command line. For tests only; may change in any release.
-    #[doc(hidden)]
-    pub fn from_command_line(words: &[OsString]) -> Self {
+    pub(crate) fn from_command_line(words: &[OsString]) -> Self {
         match CommandLine::try_parse_from(words) {
             Ok(CommandLine { command: None, node }) => Self::new(node),
             Ok(CommandLine { command: Some(Command::Node(arguments)), .. }) => Self::new(*arguments),

@@ -87,12 +87,6 @@ impl Probation {
 }
 
 impl Registry {
-    /// Returns a room's probation, for tests.
-    #[doc(hidden)]
-    pub fn probation(&self, room_id: &crate::model::RoomId) -> Option<&Probation> {
-        self.room_details(room_id)?.probation.as_deref()
-    }
-
     /// Records the loss of the server of a room that has just been orphaned.
     pub(super) fn record_lost_owner(&mut self, effects: &mut Effects, number: RoomNumber) {
         if self.format < Format::Eighth {

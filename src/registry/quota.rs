@@ -74,12 +74,6 @@ impl Registry {
         RoomSizes { snapshots: self.snapshot_bytes(), records: self.record_bytes() }.weighted()
     }
 
-    /// Returns the bytes that count against the quota. This method may change with any release.
-    #[doc(hidden)]
-    pub fn quota_usage(&self) -> u64 {
-        self.stored_bytes()
-    }
-
     /// Adds a room to the totals, or subtracts it.
     pub(super) fn count_room(&mut self, room: &Room, combine: fn(u64, u64) -> u64) {
         let own = RoomSizes::of(room);

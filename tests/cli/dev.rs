@@ -8,7 +8,10 @@ use std::{
 };
 
 use nix::sys::signal::Signal;
-use roomraft::prelude::{Deserialize, Game, Room, RoomContext, RoomError, Serialize, Value, json};
+use roomraft::{
+    internals::game_from,
+    prelude::{Deserialize, Room, RoomContext, RoomError, Serialize, Value, json},
+};
 use tempfile::TempDir;
 use test_support::{
     command::run_in,
@@ -65,7 +68,7 @@ fn serve() {
     let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
     let words: Vec<OsString> = ["game", "dev"].into_iter().chain(arguments.lines()).map(Into::into).collect();
     // `dev` must ignore this bind address.
-    let game = Game::from_command_line(&words).server(|server| server.bind_address(Ipv4Addr::new(127, 0, 0, 2).into()));
+    let game = game_from(&words).server(|server| server.bind_address(Ipv4Addr::new(127, 0, 0, 2).into()));
     let game = match std::env::var(BUILD).as_deref() {
         Ok("doubling") => game.room::<Counter<2>>("counter"),
         Ok("incompatible") => game.room::<WithNewField>("counter"),

@@ -5,6 +5,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 use roomraft::{
     adapter::{EventFilter, EventItem},
     clock::Clock,
+    internals::shifted,
     model::DistributedEvent,
     prelude::*,
 };
@@ -63,7 +64,7 @@ async fn first_event(server: Server) -> Arc<DistributedEvent> {
 async fn event_on_raft_has_the_time_of_day_after_a_downtime() {
     let (folder, listen) = (tempfile::tempdir().expect("a folder"), free_address());
     first_event(server(raft(folder.path(), listen, Clock::system())).await).await;
-    let (clock, shift) = Clock::system().shifted();
+    let (clock, shift) = shifted(Clock::system());
     shift(3_600_000);
     let server = server(raft(folder.path(), listen, clock.clone())).await;
     server.define("relay", RoomConfig::default(), RelayRoom::default).expect("a type");

@@ -3,7 +3,7 @@
 use std::{ffi::OsString, time::Duration};
 
 use nix::sys::signal::Signal;
-use roomraft::prelude::*;
+use roomraft::{internals::game_from, prelude::*};
 use test_support::{
     player::Player as Client,
     process::{ARGUMENTS, Cluster, Node},
@@ -31,7 +31,7 @@ impl<const SLEEPS: bool> Room for Board<SLEEPS> {
 fn serve() {
     let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
     let words: Vec<OsString> = ["game"].into_iter().chain(arguments.lines()).map(Into::into).collect();
-    let game = Game::from_command_line(&words).room::<Board<true>>("chess").room::<Board<false>>("blitz");
+    let game = game_from(&words).room::<Board<true>>("chess").room::<Board<false>>("blitz");
     game.run().expect("the game serves");
 }
 

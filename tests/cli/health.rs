@@ -6,7 +6,7 @@ use std::{
 };
 
 use nix::sys::signal::Signal;
-use roomraft::prelude::Game;
+use roomraft::internals::game_from;
 use serde_json::json;
 use test_support::{
     command::{ended, roomraft, run},
@@ -133,5 +133,5 @@ async fn unserved_rooms(arguments: &[&str]) {
 fn serve() {
     let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
     let words: Vec<OsString> = ["game"].into_iter().chain(arguments.lines()).map(Into::into).collect();
-    Game::from_command_line(&words).room::<Diary>("renamed").run().expect("the game serves");
+    game_from(&words).room::<Diary>("renamed").run().expect("the game serves");
 }

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use roomraft::prelude::*;
+use roomraft::{internals::game_from, prelude::*};
 use test_support::{
     command::{Ended, ended, roomraft},
     ordered_map::OrderedMap,
@@ -101,7 +101,7 @@ fn serve() {
     let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
     let words: Vec<OsString> = ["game"].into_iter().chain(arguments.lines()).map(Into::into).collect();
     let name = std::env::var("GUILD_TYPE").unwrap_or_else(|_| "guild".to_owned());
-    let game = Game::from_command_line(&words).named::<Guild>(&name).single::<Guild>("hall");
+    let game = game_from(&words).named::<Guild>(&name).single::<Guild>("hall");
     game.room::<Guild>("camp").room::<Guild>("fort").run().expect("the game serves");
 }
 

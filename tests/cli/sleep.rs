@@ -2,7 +2,7 @@
 
 use std::{ffi::OsString, fs, time::Duration};
 
-use roomraft::prelude::*;
+use roomraft::{internals::game_from, prelude::*};
 use test_support::{
     command::{ended, roomraft},
     player::Player as Client,
@@ -36,7 +36,7 @@ impl Room for Diary {
 fn serve() {
     let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
     let words: Vec<OsString> = ["game"].into_iter().chain(arguments.lines()).map(Into::into).collect();
-    Game::from_command_line(&words).room::<Diary>("diary").named::<Diary>("journal").run().expect("the game serves");
+    game_from(&words).room::<Diary>("diary").named::<Diary>("journal").run().expect("the game serves");
 }
 
 async fn until_asleep(node: &Node) {

@@ -3,7 +3,7 @@
 use std::{fs, hint::black_box, os::unix::process::ExitStatusExt, time::Duration};
 
 use nix::sys::signal::{Signal, raise};
-use roomraft::prelude::*;
+use roomraft::{internals::game_from, prelude::*};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use test_support::{
     player::Player as Visitor,
@@ -153,7 +153,7 @@ fn serve() {
         setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) }).expect("a lower limit");
         let command = std::env::var("COMMAND").ok();
         let words = ["game"].into_iter().chain(command.as_deref()).chain(flags.lines());
-        Game::from_command_line(&words.map(Into::into).collect::<Vec<_>>())
+        game_from(&words.map(Into::into).collect::<Vec<_>>())
             .named::<Mine>("mine")
             .named::<Ticker>("ticker")
             .named::<Town>("town")

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use roomraft::{
     adapter::{Consistency, RegistryBackend},
     clock::Clock,
+    internals::shifted,
     model::OrphanClaim,
     prelude::*,
     raft::{RaftAdapter, RaftConfig, RaftOptions},
@@ -72,7 +73,7 @@ async fn assert_timers_are_right(server: &Server, number: usize) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raft_nodes_follow_the_clocks_of_the_majority() {
     let folder = tempfile::tempdir().unwrap();
-    let (clocks, set_error_ms): (Vec<_>, Vec<_>) = (0..3).map(|_| Clock::system().shifted()).unzip();
+    let (clocks, set_error_ms): (Vec<_>, Vec<_>) = (0..3).map(|_| shifted(Clock::system())).unzip();
     set_error_ms[0](40 * DAY_MS);
     let servers = raft_nodes(folder.path(), clocks).await;
     // One of the three leads.
@@ -92,7 +93,7 @@ async fn raft_nodes_follow_the_clocks_of_the_majority() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_nodes_start_from_the_earlier_clock_and_keep_that_time() {
-    let (folder, (clock, set_error_ms)) = (tempfile::tempdir().unwrap(), Clock::system().shifted());
+    let (folder, (clock, set_error_ms)) = (tempfile::tempdir().unwrap(), shifted(Clock::system()));
     set_error_ms(40 * DAY_MS);
     let servers = raft_nodes(folder.path(), vec![clock, Clock::system()]).await;
     set_error_ms(-40 * DAY_MS);
@@ -102,7 +103,7 @@ async fn two_nodes_start_from_the_earlier_clock_and_keep_that_time() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn single_node_follows_its_own_clock() {
-    let (folder, (clock, set_error_ms)) = (tempfile::tempdir().unwrap(), Clock::system().shifted());
+    let (folder, (clock, set_error_ms)) = (tempfile::tempdir().unwrap(), shifted(Clock::system()));
     let servers = raft_nodes(folder.path(), vec![clock]).await;
     set_error_ms(-DAY_MS);
     until("the corrected time", async || is_ahead(&servers[0], -1)).await;
@@ -111,7 +112,7 @@ async fn single_node_follows_its_own_clock() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
 async fn server_follows_the_clock_of_redis() {
-    let (redis, (clock, set_error_ms)) = (RedisServer::start(&[]), Clock::system().shifted());
+    let (redis, (clock, set_error_ms)) = (RedisServer::start(&[]), shifted(Clock::system()));
     set_error_ms(-40 * DAY_MS);
     let adapter = RedisAdapter::new(RedisOptions { clock, ..RedisOptions::new([redis.url()]) }).accept_no_aof(true);
     let server = start(Arc::new(adapter)).await;

@@ -1,7 +1,7 @@
 //! The last packets of players who have missed an end have a table of their own.
 
 use roomraft::{
-    internals::{InternalOperation, NewEndings},
+    internals::{InternalOperation, NewEndings, quota_usage},
     model::SeatTarget,
     registry::{Format, Operation, Registry, Rejection, Reply},
 };
@@ -25,11 +25,11 @@ fn endings(world: &World) -> usize {
 fn endings_are_limited_apart_from_keys_and_expire() {
     let mut world = World::default();
     set_quota(&mut world, 1_000_000);
-    let before = world.registry.quota_usage();
+    let before = quota_usage(&world.registry);
     assert_eq!(apply_internal(&mut world, store_ending(0, 1_000_000)), Reply::Done);
     world.registry = Registry::restore(world.registry.records()).unwrap();
     assert_eq!(apply_internal(&mut world, store_ending(1, 100_000)), Reply::Rejected(Rejection::StoreFull));
-    assert_eq!(world.registry.quota_usage(), before);
+    assert_eq!(quota_usage(&world.registry), before);
     assert!(matches!(apply_internal(&mut world, store_key(0, true, 100_000)), Reply::Epoch(_)));
     world.time_ms += 86_400_000;
     world.registry.resume(world.time_ms);

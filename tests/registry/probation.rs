@@ -81,7 +81,7 @@ impl Case {
     }
 
     fn probation(&self) -> Option<&Probation> {
-        self.world.registry.probation(&self.room.room_id)
+        roomraft::internals::probation(&self.world.registry, &self.room.room_id)
     }
 
     fn verdict(&self) -> Option<Verdict> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use roomraft::{
-    internals::{AnyCommand, AnyOperation},
+    internals::{AnyCommand, AnyOperation, quota_usage},
     model::{
         Epoch, MigrationStage, RoomId, RoomQuery, RoomRegistration, RoomState, SeatState, SeatTarget, ServerId,
         ServerStatus,
@@ -158,7 +158,7 @@ proptest! {
             turn += 1;
             if let Some(restored) = &mut restored {
                 assert_eq!(image(restored), image(registry));
-                assert_eq!(restored.quota_usage(), registry.quota_usage());
+                assert_eq!(quota_usage(&restored), quota_usage(&registry));
                 assert_eq!(restored.next_deadline(), registry.next_deadline());
                 assert_eq!(as_stored(next(restored, command)), as_stored(next(&mut registry.clone(), command)));
             }

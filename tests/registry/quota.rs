@@ -1,7 +1,7 @@
 //! A full store refuses growth, and nothing else.
 
 use roomraft::{
-    internals::{AnyCommand, AnyOperation, InternalOperation, RoomImport, SleepRule, StoreQuota},
+    internals::{AnyCommand, AnyOperation, InternalOperation, RoomImport, SleepRule, StoreQuota, quota_usage},
     model::{NewRoom, RoomRegistration, RoomType, RoomTypeSpec, SeatTarget, ServerEpoch, ServerStatus, ServerUpdate},
     registry::{Operation, Registry, Rejection, Reply},
 };
@@ -117,12 +117,12 @@ fn records_count_against_the_quota() {
     let server = world.server("a", 1);
     let room =
         world.room_with(&server, |room| room.spec.metadata = [("motto", "x".repeat(1_000))].into_iter().collect());
-    assert_eq!(world.registry.quota_usage(), 4_996);
+    assert_eq!(quota_usage(&world.registry), 4_996);
     world.join(&server, any_room(&[&server]));
     save(&mut world, &room, 10_000);
-    assert_eq!(world.registry.quota_usage(), 15_508);
+    assert_eq!(quota_usage(&world.registry), 15_508);
     world.apply(Operation::UnregisterRoom { room: room.room_epoch(), reason: String::new() });
-    assert_eq!(world.registry.quota_usage(), 0);
+    assert_eq!(quota_usage(&world.registry), 0);
 }
 
 #[test]
@@ -130,15 +130,15 @@ fn full_store_takes_the_last_calls_of_a_room() {
     let (mut world, server, _) = holding(0);
     let room = world.room(&server).room_epoch();
     set_quota(&mut world, 1);
-    let (before, calls) = (world.registry.quota_usage(), (0..9).map(service_call).collect());
+    let (before, calls) = (quota_usage(&world.registry), (0..9).map(service_call).collect());
     assert_eq!(apply_internal(&mut world, InternalOperation::EndRoom(room, String::new(), calls)), Reply::Done);
-    assert!(world.registry.quota_usage() > before);
+    assert!(quota_usage(&world.registry) > before);
 }
 
 #[test]
 fn idempotency_keys_are_limited_and_expire_after_an_hour() {
     let (mut world, ..) = holding(0);
-    let before = world.registry.quota_usage();
+    let before = quota_usage(&world.registry);
     apply_internal(&mut world, store_key(0, false, 1 << 20));
     world.time_ms += 86_400_000;
     world.registry.resume(world.time_ms);
@@ -147,5 +147,5 @@ fn idempotency_keys_are_limited_and_expire_after_an_hour() {
     assert_ne!(apply_internal(&mut world, store_key(0, true, 1 << 20)), FULL);
     world.time_ms += 1;
     world.apply(Operation::Tick);
-    assert_eq!(world.registry.quota_usage(), before);
+    assert_eq!(quota_usage(&world.registry), before);
 }

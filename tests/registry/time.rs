@@ -1,7 +1,7 @@
 //! Deadlines and cluster time.
 
 use roomraft::{
-    internals::{InternalOperation, StoredCall},
+    internals::{InternalOperation, StoredCall, quota_usage},
     model::LockToken,
     registry::{Command, LockRecord, Operation, Rejection, Reply},
 };
@@ -102,6 +102,6 @@ fn failed_call_is_kept_for_thirty_days_of_uptime() {
     for (days, is_kept) in [(29, true), (1, false)] {
         world.wait(days * DAY_MS);
         apply_internal(&mut world, InternalOperation::ClaimCalls(service_call(0).call.service, 1));
-        assert_eq!(world.registry.quota_usage() > 0, is_kept);
+        assert_eq!(quota_usage(&world.registry) > 0, is_kept);
     }
 }

@@ -15,7 +15,7 @@ use std::{
 };
 
 use nix::sys::signal::Signal;
-use roomraft::prelude::Game;
+use roomraft::internals::game_from;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -104,7 +104,7 @@ async fn redis_data_opens_whole() {
 fn serve() {
     let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
     let words: Vec<OsString> = ["game"].into_iter().chain(arguments.lines()).map(Into::into).collect();
-    Game::from_command_line(&words).named::<game::Diary>("diary").run().expect("the game serves");
+    game_from(&words).named::<game::Diary>("diary").run().expect("the game serves");
 }
 
 async fn assert_whole(store: &Store, contents: &Contents) {

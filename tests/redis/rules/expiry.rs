@@ -5,7 +5,7 @@ use std::time::Duration;
 use roomraft::{
     adapter::{Consistency, DistributedAdapter},
     clock::Clock,
-    internals::{Sleep, SleepRule, internal_registry},
+    internals::{Sleep, SleepRule, internal_registry, shifted},
     model::{NewRoom, NewServer, RoomClaim, RoomEpoch, RoomState, RoomTypeSpec, RoomUpdate, ServerEpoch},
     redis::{RedisAdapter, RedisOptions},
 };
@@ -113,7 +113,7 @@ async fn rooms_of_an_older_release_follow_the_declared_rule_on_redis() {
 #[tokio::test]
 #[ignore = "needs redis-server"]
 async fn redis_expires_nothing_for_a_server_that_disagrees_with_its_clock() {
-    let (redis, (clock, set_error_ms)) = (RedisServer::start(&[]), Clock::system().shifted());
+    let (redis, (clock, set_error_ms)) = (RedisServer::start(&[]), shifted(Clock::system()));
     set_error_ms(-3_600_000);
     let host = Host::start(&redis, &clock, 0).await;
     host.declare(SleepRule::ExpireAfter(0)).await;

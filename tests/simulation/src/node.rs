@@ -5,7 +5,7 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use rand::{Rng, rngs::StdRng};
-use roomraft::{clock::Clock, quic::ClusterSecret, registry::Registry};
+use roomraft::{clock::Clock, internals::shifted, quic::ClusterSecret, registry::Registry};
 use tokio::{
     runtime::Runtime,
     time::{Instant, advance, sleep_until},
@@ -93,8 +93,8 @@ impl Node {
         // Saved requests and tickets have wall-clock deadlines, so games need roughly synchronized clocks.
         let latest_ms = if common.game.is_some() { 1_002_000 } else { 1_000_000_000 };
         let clock = Clock::manual(dice.random_range(1_000_000..latest_ms));
-        let (shifted, set_clock_error_ms) = clock.clone().shifted();
-        let system_clock = if common.game.is_some() { shifted } else { clock.clone() };
+        let (erring, set_clock_error_ms) = shifted(clock.clone());
+        let system_clock = if common.game.is_some() { erring } else { clock.clone() };
         let drift = dice.random_range(-DRIFT_MAX..=DRIFT_MAX);
         let start_at_ms = dice.random_range(0..300);
         let data = common.folder.join(format!("s{number}-0"));
