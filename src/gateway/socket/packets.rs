@@ -75,7 +75,7 @@ pub(in crate::gateway) enum Call {
     RoomMessage(PlayerInput, Option<u64>),
 }
 
-/// The fields of `JoinRoom` and `ReconnectRoom` that their public input structs lack.
+/// The fields of `JoinRoom` and `ReconnectRoom` that are read leniently, before their input.
 #[derive(Debug, Clone, Default, PartialEq)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a field of the protocol")]
 pub(in crate::gateway) struct EntryExtras {
