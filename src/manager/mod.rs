@@ -113,7 +113,7 @@ pub use self::{
     overload_policy::OverloadPolicy,
 };
 use crate::room::{
-    InvalidRoomType, RoomConfig, RoomHandle, RoomHooks,
+    Hostable, InvalidRoomType, RoomConfig, RoomHandle,
     admission::ADMISSIONS_MAX,
     faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
     migration::LeftToOthers,
@@ -142,7 +142,7 @@ use crate::room::{
     work::ServerWork,
 };
 use crate::{
-    adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry, Sealed},
+    adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry},
     health::Health,
     model::{PlayerId, RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
 };
@@ -270,13 +270,13 @@ impl DistributedRoomManager {
         Self { parts: Arc::new(parts) }
     }
 
-    /// Defines a room type: `factory` creates the [`RoomHooks`] of each new room. Defining a type again
+    /// Defines a room type: `factory` creates the [`RoomHooks`](crate::room::RoomHooks) of each new room. Defining a type again
     /// replaces it; running rooms keep the old definition. After the start, the registry is told
     /// within a second.
     ///
     /// # Errors
     /// [`InvalidRoomType`] if the name is not a valid room type, or an option is out of range.
-    pub fn define<R: RoomHooks>(
+    pub fn define<R: Hostable>(
         &self,
         room_type: &str,
         config: RoomConfig,
@@ -288,7 +288,7 @@ impl DistributedRoomManager {
     }
 
     /// Defines a room type whose rooms are registered under the type `name`.
-    fn define_as<R: RoomHooks>(
+    fn define_as<R: Hostable>(
         &self,
         name: RoomType,
         mut config: RoomConfig,
@@ -301,14 +301,13 @@ impl DistributedRoomManager {
             config.flush_interval = self.options().flush_interval;
         }
         // A default must not undo what the manager was told before.
-        let rules = R::roomraft_join_rules(Sealed);
-        if rules.is_closed_to_creators {
+        if !R::CLIENTS_MAY_CREATE {
             self.set_clients_may_create(name.defined(), false);
         }
-        if rules.is_beside_other_seats {
+        if R::BESIDE_OTHER_SEATS {
             self.set_beside_other_seats(name.defined(), true);
         }
-        self.parts.local.types.define(name, config, Arc::new(move || Box::new(factory())))?;
+        self.parts.local.types.define(name, config, Arc::new(move || factory().into_hosted()))?;
         self.parts.hosting.compare_now.notify_one();
         Ok(())
     }

@@ -16,11 +16,11 @@ use tokio::sync::Notify;
 use crate::{
     model::{RoomId, RoomType, RoomTypeSpec},
     registry::SleepRule,
-    room::{JoinError, RoomConfig, RoomHooks},
+    room::{HostedRoom, JoinError, RoomConfig},
     util::{gather::Gather, log_limit::log_limited},
 };
 
-pub(super) type Factory = Arc<dyn Fn() -> Box<dyn RoomHooks> + Send + Sync>;
+pub(super) type Factory = Arc<dyn Fn() -> Box<dyn HostedRoom> + Send + Sync>;
 
 #[derive(Clone)]
 pub(super) struct Definition {
@@ -92,7 +92,7 @@ impl RoomTypes {
         let factory = Arc::new(move || {
             let room = factory();
             if known.get().is_none()
-                && let Ok(rule) = catch_unwind(AssertUnwindSafe(|| room.saving().sleep_rule()))
+                && let Ok(rule) = catch_unwind(AssertUnwindSafe(|| room.hooks().saving().sleep_rule()))
                 && known.set(rule).is_ok()
                 && rule != SleepRule::StayAwake
             {

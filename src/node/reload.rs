@@ -13,7 +13,7 @@ use crate::{
     game::hosted_as,
     health::{Health, HealthProblem, ProblemKind},
     model::RoomType,
-    room::{RoomError, RoomHandle, RoomHooks, Stage},
+    room::{Hostable, HostedRoom, RoomError, RoomHandle, Stage},
     server::Server,
     util::{task::join_all, threads},
 };
@@ -115,7 +115,7 @@ async fn restart(
     server: &Server,
     room: &RoomHandle,
     spec: &RoomSpec,
-    copy: impl RoomHooks,
+    copy: impl Hostable,
     trials: &Semaphore,
     definition_lock: &RwLock<()>,
 ) -> Option<Failure> {
@@ -124,7 +124,7 @@ async fn restart(
         Ok(())
     } else {
         let _permit = trials.acquire().await;
-        try_restore(room, spec, copy).await
+        try_restore(room, spec, copy.into_hosted()).await
     };
     match trial {
         Ok(()) => {
@@ -143,19 +143,19 @@ async fn restart(
 
 /// Restores, ticks, shows and saves a copy of the room, whose output goes nowhere. The room itself would end if one of
 /// these kept failing.
-async fn try_restore(room: &RoomHandle, spec: &RoomSpec, mut copy: impl RoomHooks) -> Result<(), RoomError> {
+async fn try_restore(room: &RoomHandle, spec: &RoomSpec, mut copy: Box<dyn HostedRoom>) -> Result<(), RoomError> {
     let mut saved: serde_json::Value = serde_json::from_str(&room.inspect().await?.content.state)?;
     // The copy has no services, and would log their requests as lost.
     saved.as_object_mut().and_then(|saved| saved.remove("requests"));
     let mut stage = Stage::like(room, spec.config.clone()).map_err(|error| error.to_string())?;
     let tick_period = Duration::from_secs(1).checked_div(spec.config.tick_rate);
     let trial = async move {
-        copy.restore(&mut stage.context, saved).await?;
+        copy.restore_text(&mut stage.context, &saved.to_string()).await?;
         if let Some(period) = tick_period {
-            copy.on_tick(&mut stage.context, period.as_secs_f32()).await?;
+            copy.hooks_mut().on_tick(&mut stage.context, period.as_secs_f32()).await?;
         }
         copy.show_state(&mut stage.context, true)?;
-        copy.try_save(&stage.context).map(drop)
+        copy.save_text(&stage.context).map(drop)
     };
     let outcome = threads::isolated("trial".to_owned(), trial.boxed()).await.map_err(|error| error.to_string())?;
     outcome.unwrap_or_else(|| Err("the new one has failed, as logged above".into()))

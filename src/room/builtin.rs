@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
+use futures_util::{FutureExt, future::BoxFuture};
 use serde::{Deserialize, Serialize};
 use serde_json::{
     Value, json,
@@ -10,11 +11,10 @@ use serde_json::{
 };
 
 use super::{
-    LastView, Player, RoomContext, RoomError, RoomHooks, SaveConfig,
+    HostedRoom, LastView, Player, RoomContext, RoomError, RoomHooks, SaveConfig,
     output::packets::{short_name, state_message, written_message},
 };
 use crate::{
-    adapter::Sealed,
     model::PlayerId,
     protocol::message::{ERROR, STATE},
     util::key_order::{InOrder, KeyOrder},
@@ -73,6 +73,18 @@ impl RelayRoom {
 
     fn looks_like_other_kind(&self, new_key: Option<&str>) -> bool {
         OF_OTHER_KINDS.iter().all(|key| new_key == Some(key) || self.state.contains_key(*key))
+    }
+
+    fn read(&mut self, saved: &str) -> Result<(), RoomError> {
+        self.state = serde_json::from_str(saved)?;
+        if self.looks_like_other_kind(None) {
+            self.state.clear();
+            return Err("it was saved by another kind of room, whose hidden state a relay would show: give the type \
+                        its former kind again, and the relay a new name"
+                .into());
+        }
+        self.bytes = self.state.iter().map(|(key, value)| pair_bytes(key, value)).sum();
+        Ok(())
     }
 
     /// Returns the change as JSON. `order` is that of the keys in the value.
@@ -151,16 +163,34 @@ impl RoomHooks for RelayRoom {
         Ok(())
     }
 
-    fn roomraft_last_view(&self, _: Sealed, _ctx: &RoomContext, player: Option<&Player>) -> LastView {
-        let state = player.is_none().then(|| serde_json::to_string(&self.state).ok()).flatten();
-        state.map(|state| LastView::new(STATE, || state)).unwrap_or_default()
-    }
-
     fn save(&self) -> Option<Value> {
         serde_json::to_value(&self.state).ok()
     }
 
-    fn roomraft_save_text(&self, _: Sealed, _ctx: &RoomContext) -> Result<Option<String>, RoomError> {
+    fn saving(&self) -> SaveConfig {
+        self.saving
+    }
+
+    async fn restore(&mut self, _ctx: &mut RoomContext, state: Value) -> Result<(), RoomError> {
+        self.read(&state.to_string())
+    }
+}
+
+impl HostedRoom for RelayRoom {
+    fn hooks(&self) -> &dyn RoomHooks {
+        self
+    }
+
+    fn hooks_mut(&mut self) -> &mut dyn RoomHooks {
+        self
+    }
+
+    fn last_view(&self, _ctx: &RoomContext, player: Option<&Player>) -> LastView {
+        let state = player.is_none().then(|| serde_json::to_string(&self.state).ok()).flatten();
+        state.map(|state| LastView::new(STATE, || state)).unwrap_or_default()
+    }
+
+    fn save_text(&self, _ctx: &RoomContext) -> Result<Option<String>, RoomError> {
         Ok(Some(serde_json::to_string(&self.state)?))
     }
 
@@ -168,24 +198,8 @@ impl RoomHooks for RelayRoom {
         Ok(serde_json::to_writer(bytes, &self.state)?)
     }
 
-    fn saving(&self) -> SaveConfig {
-        self.saving
-    }
-
-    async fn restore(&mut self, ctx: &mut RoomContext, state: Value) -> Result<(), RoomError> {
-        self.roomraft_restore_text(Sealed, ctx, &state.to_string()).await
-    }
-
-    async fn roomraft_restore_text(&mut self, _: Sealed, _ctx: &mut RoomContext, text: &str) -> Result<(), RoomError> {
-        self.state = serde_json::from_str(text)?;
-        if self.looks_like_other_kind(None) {
-            self.state.clear();
-            return Err("it was saved by another kind of room, whose hidden state a relay would show: give the type \
-                        its former kind again, and the relay a new name"
-                .into());
-        }
-        self.bytes = self.state.iter().map(|(key, value)| pair_bytes(key, value)).sum();
-        Ok(())
+    fn restore_text<'a>(&'a mut self, _: &'a mut RoomContext, text: &'a str) -> BoxFuture<'a, Result<(), RoomError>> {
+        async move { self.read(text) }.boxed()
     }
 }
 

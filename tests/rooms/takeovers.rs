@@ -13,7 +13,7 @@ use roomraft::{
     game::hosted,
     model::RoomState,
     prelude::*,
-    room::{JoinedRoom, RelayRoom, RoomHooks},
+    room::{Hostable, JoinedRoom, RelayRoom, RoomHooks},
 };
 use tokio::{
     sync::Semaphore,
@@ -69,7 +69,7 @@ impl Slow {
     }
 }
 
-async fn server<R: RoomHooks>(
+async fn server<R: Hostable>(
     backend: &Arc<dyn DistributedAdapter>,
     factory: impl Fn() -> R + Send + Sync + 'static,
 ) -> DistributedRoomManager {
@@ -210,7 +210,7 @@ impl Room for World {
 const UNITS: u64 = 4_000;
 
 /// Counts the allocations for saving a large room and restoring it on another server.
-fn allocations_of_a_restart<R: RoomHooks>(factory: fn() -> R) -> u64 {
+fn allocations_of_a_restart<R: Hostable>(factory: fn() -> R) -> u64 {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
     let (runtime, ann) = (runtime.expect("a runtime"), Guest::new("ann"));
     let (backend, first, session) = runtime.block_on(async {

@@ -11,7 +11,7 @@ use crate::{
     model::{PlayerId, ServerId},
     protocol::{RequestError, message::RESPONSE, read_response},
     room::{
-        Effect, RoomHooks, RoomRequest,
+        Effect, HostedRoom, RoomRequest,
         requests::{OpenRequest, Outcome, RemoteRequest, Request, ReturnAddress, read_outcome},
     },
 };

@@ -13,14 +13,13 @@ use serde_json::Value;
 
 use super::{requests::TestRequests, seen::Seen, warnings::Warnings, work::TestWork};
 use crate::{
-    adapter::Sealed,
     clock::Clock,
     game::{Room, definition::Settings, hosted::Hosted, saved},
     model::{KeptLogin, Login, Metadata, PlayerId, SavedLogins},
     protocol::message::MISSED,
     room::{
-        Connection, DisconnectCause, Effect, Outgoing, Player, Problem, Received, ReliableTypes, RoomContext,
-        RoomError, RoomHooks, SavedPlayer, SendQueue, SharedValues, Stage, connect, last_messages,
+        Connection, DisconnectCause, Effect, HostedRoom, Outgoing, Player, Problem, Received, ReliableTypes,
+        RoomContext, RoomError, RoomHooks, SavedPlayer, SendQueue, SharedValues, Stage, connect, last_messages,
     },
 };
 
@@ -382,7 +381,7 @@ impl<R: Room> TestRoom<R> {
             player.await_return();
         }
         let players = self.stage.context.players();
-        let restored = self.call(|hosted, ctx| now(hosted.roomraft_restore_text(Sealed, ctx, saved)));
+        let restored = self.call(|hosted, ctx| now(hosted.restore_text(ctx, saved)));
         restored.unwrap_or_else(|error| panic!("the saved state cannot be restored: {error}"));
         for player in &players {
             self.reconnect(player.id());
@@ -578,7 +577,7 @@ impl<R: Room> TestRoom<R> {
         self.stage.context.hooks_begun += 1;
         let ctx = &self.stage.context;
         let Some(player) = ctx.player(id) else { return };
-        let [state, own] = [None, Some(&player)].map(|of| self.hosted.roomraft_last_view(Sealed, ctx, of));
+        let [state, own] = [None, Some(&player)].map(|of| self.hosted.last_view(ctx, of));
         let views = state.packet().into_iter().chain(own.packet()).filter(|_| own.received != Received::Nothing);
         let (recent, left) = last_messages(&player, reason);
         if player.connected() {

@@ -9,7 +9,7 @@ use std::{
 use futures_util::FutureExt;
 
 use super::warnings::Warnings;
-use crate::room::{Effect, HookWork, RoomHooks, Stage, WORK_AFTER_END};
+use crate::room::{Effect, HookWork, HostedRoom, Stage, WORK_AFTER_END};
 
 #[derive(Default)]
 pub(super) struct TestWork {
@@ -44,7 +44,7 @@ impl TestWork {
     /// Continues the work of a room that has ended, as a server does. Returns the other output of its closures.
     pub(super) fn continue_after_end(
         &mut self,
-        room: &mut dyn RoomHooks,
+        room: &mut dyn HostedRoom,
         stage: &mut Stage,
         is_removed: bool,
         warnings: &mut Warnings,

@@ -24,7 +24,10 @@ impl Joins {
         let player_id = &join.request.player_id;
         let login = join.request.connection.login().of_player(player_id).read();
         let refused = |reason| JoinError::Refused { room_id: room_id.clone(), reason };
-        (definition.factory)().check_create(&key, player_id, &login).map_err(|error| refused(error.to_string()))?;
+        (definition.factory)()
+            .hooks()
+            .check_create(&key, player_id, &login)
+            .map_err(|error| refused(error.to_string()))?;
         // Count the room toward the IP address's room limit before registering the room. A registration that times out
         // may still create the room. If no room was created, the entry soon stops counting toward the limit.
         join.budget.record(room_id);

@@ -6,7 +6,7 @@ use crate::{
     manager::{DistributedRoomManager, refusal::refusal},
     model::{RoomId, RoomRegistration, RoomType, ServerRegistration},
     registry::Rejection,
-    room::{InvalidRoomType, JoinError, JoinTarget, RoomConfig, RoomHooks, single},
+    room::{Hostable, InvalidRoomType, JoinError, JoinTarget, RoomConfig, single},
 };
 
 impl DistributedRoomManager {
@@ -15,7 +15,7 @@ impl DistributedRoomManager {
     ///
     /// # Errors
     /// [`InvalidRoomType`] if the name is not valid or has more than 113 bytes, or an option is out of range.
-    pub fn define_single<R: RoomHooks>(
+    pub fn define_single<R: Hostable>(
         &self,
         name: &str,
         config: RoomConfig,
@@ -33,7 +33,7 @@ impl DistributedRoomManager {
     ///
     /// # Errors
     /// [`InvalidRoomType`] if the name is not valid or has more than 30 bytes, or an option is out of range.
-    pub fn define_named<R: RoomHooks>(
+    pub fn define_named<R: Hostable>(
         &self,
         room_type: &str,
         config: RoomConfig,

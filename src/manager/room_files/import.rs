@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, Freshness, Sealed, import_room},
+    adapter::{AdapterError, AdapterResult, Consistency, Freshness, import_room},
     manager::{DistributedRoomManager, room_types::Factory},
     model::{Names, RoomFile, RoomId, RoomSnapshot, RoomType, RoomTypeSpec},
     registry::{Rejection, RoomImport},
@@ -138,7 +138,7 @@ async fn prepare(
     is_copy: bool,
     options: &ImportOptions,
 ) -> AdapterResult<(Value, Vec<String>)> {
-    let read = blocking(move || factory().roomraft_prepare_import(Sealed, &mut saved, is_copy).map(|it| (saved, it)));
+    let read = blocking(move || factory().prepare_import(&mut saved, is_copy).map(|it| (saved, it)));
     let read = read.await.unwrap_or_else(|panic| Err(panic.to_string()));
     let (saved, unknown) = read.map_err(|problem| invalid(format!("the game cannot read this room: {problem}")))?;
     if unknown.is_empty() || options.allows_unknown_fields {

@@ -82,7 +82,7 @@ use players::rollback::Rollback;
 use storage::{copying::Copying, record::Record};
 
 use super::{
-    Player, RoomContext, RoomError, RoomHandle, RoomHooks, SaveConfig, Way,
+    HostedRoom, Player, RoomContext, RoomError, RoomHandle, SaveConfig, Way,
     core::{Ended, RoomCore},
     error::is_loss,
     faults::watchdog::WatchedRoom,
@@ -120,7 +120,7 @@ pub(crate) struct RoomReceivers {
 /// A room and the state of its task.
 pub(crate) struct RoomActor {
     /// The game's state and hooks.
-    room: Box<dyn RoomHooks>,
+    room: Box<dyn HostedRoom>,
     /// What hooks may use, including the state of saves, requests and the game's timers.
     context: RoomContext,
     /// Leads to the [`RoomCore`], which other tasks read too.
@@ -245,7 +245,7 @@ impl Item {
 
 impl RoomActor {
     pub(crate) fn new(
-        room: Box<dyn RoomHooks>,
+        room: Box<dyn HostedRoom>,
         context: RoomContext,
         handle: RoomHandle,
         shared: Arc<Shared>,
@@ -254,11 +254,11 @@ impl RoomActor {
     ) -> Self {
         let core = handle.core();
         // `saving` is game code and may panic.
-        let saving = guard_call(HookOf(handle.room_type(), "saving"), || room.saving()).unwrap_or_default();
+        let saving = guard_call(HookOf(handle.room_type(), "saving"), || room.hooks().saving()).unwrap_or_default();
         Self {
             timers: Timers::new(core.config.tick_rate, saving.snapshot_interval.unwrap_or(shared.snapshot_interval)),
             copying: Copying::new(&shared, handle.core_arc(), saving),
-            gate: Gate::new(core, room.shows_state()),
+            gate: Gate::new(core, room.is_game()),
             record: Record { is_locked: core.is_locked(), ..Record::default() },
             absent: AbsentPlayers::default(),
             empty: EmptyRoom::new(WhenEmpty::new(core.config.auto_dispose, saving.sleep_after)),
@@ -568,7 +568,7 @@ impl RoomActor {
             }
             RoomCommand::Forwarded(item) => Box::pin(self.handle_forwarded(item)).await,
             RoomCommand::Remote { message_type, data, .. }
-                if message_type == REMOTE_REQUEST && !self.room.takes_requests() =>
+                if message_type == REMOTE_REQUEST && !self.room.is_game() =>
             {
                 self.context.reject_remote_request(data);
             }
@@ -587,7 +587,7 @@ impl RoomActor {
     }
 
     async fn deliver(&mut self, player: &Player, input: PlayerInput) {
-        if input.message_type == REQUEST && !self.room.takes_requests() {
+        if input.message_type == REQUEST && !self.room.is_game() {
             return RoomContext::reject_request(player, &input.data);
         }
         self.context.key_order = input.key_order();

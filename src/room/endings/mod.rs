@@ -55,7 +55,7 @@ const LOOKUP_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A whole view for a player who is removed. Not exported.
 #[derive(Debug, Default)]
-pub struct LastView {
+pub(crate) struct LastView {
     /// Written only when it is needed, since most players have the view already.
     packet: Option<LazyLock<Outgoing, Box<dyn FnOnce() -> Outgoing + Send>>>,
     pub(crate) received: Received,

@@ -26,7 +26,7 @@ impl ser::Error for Refused {
 
 /// Writes the versions of one value. Its names keep their numbers from one to the next.
 #[derive(Debug, Default)]
-pub struct Writer {
+pub(crate) struct Writer {
     pub(super) bytes: Vec<u8>,
     last_length: usize,
     pub(super) names: Names,

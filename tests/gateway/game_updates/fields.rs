@@ -2,16 +2,13 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::atomic::{AtomicUsize, Ordering},
 };
 
-use roomraft::{game::hosted, prelude::*, room::RoomHooks};
+use roomraft::prelude::*;
 use test_support::wait::until_promptly;
 
-use super::fixture::{Guild, New, Old, found, guild, manager, options, purchases, record, saved_after, tell};
+use super::fixture::{Guild, New, Old, found, guild, manager, options, purchases, saved_after, tell};
 
 /// Lets release 20 save `fields`, replaces it by `R` under each release number in turn, and returns the last save.
 async fn after_releases<R: Room>(fields: Value, releases: &[u64]) -> Value {
@@ -102,32 +99,4 @@ async fn reads_of_a_state_do_not_grow_with_its_items() {
         after_releases::<Guild<Counted>>(json!({ "members": members }), &[20]).await;
         assert_eq!(READS.swap(0, Ordering::Relaxed), reads);
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn hooks_that_wrap_a_room_are_restored_once() {
-    static RESTORES: AtomicUsize = AtomicUsize::new(0);
-    struct Wrapper<H>(H);
-    #[async_trait::async_trait]
-    impl<H: RoomHooks> RoomHooks for Wrapper<H> {
-        async fn restore(&mut self, ctx: &mut RoomContext, state: Value) -> Result<(), RoomError> {
-            RESTORES.fetch_add(1, Ordering::Relaxed);
-            self.0.restore(ctx, state).await
-        }
-    }
-    let (memory, id) = (MemoryAdapter::default(), guild(0));
-    let newer = manager::<Guild<New>>(&memory, options("a", 20)).await;
-    found(&newer, &id, json!({ "gems": 1 })).await;
-    newer.stop(true).await.expect("it stops");
-
-    let older = DistributedRoomManager::new(Arc::new(memory.sibling()), options("a", 10));
-    older.define_named("guild", Guild::<Old>::CONFIG, || Wrapper(hosted::<Guild<Old>>())).expect("a valid type");
-    older.start().await.expect("the backend is there");
-    tell(&older, &id, "wake").await;
-    until_promptly("the wake", async || {
-        let record = record(&older, &id).await;
-        if record.server_id.is_some() && record.failure.is_none() { Ok(()) } else { Err(record) }
-    })
-    .await;
-    assert_eq!(RESTORES.load(Ordering::Relaxed), 1);
 }

@@ -8,7 +8,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::{
     room::{
-        Effect, RoomContext, RoomHooks,
+        Effect, HostedRoom, RoomContext,
         actor::{
             RoomActor,
             gate::{requests::ask_in_background, room_messages::RoomMessages},
@@ -24,7 +24,7 @@ use crate::{
 };
 
 pub(crate) struct EndedRoom {
-    room: Box<dyn RoomHooks>,
+    room: Box<dyn HostedRoom>,
     context: RoomContext,
     shared: Arc<Shared>,
     effects: UnboundedReceiver<Effect>,

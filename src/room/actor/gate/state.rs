@@ -113,7 +113,7 @@ impl RoomActor {
 
     /// Sends a patch now, followed by the messages that were held for it.
     pub(in crate::room::actor) async fn flush_events(&mut self) {
-        if self.room.shows_state() && self.gate.outbox.has_events() {
+        if self.room.is_game() && self.gate.outbox.has_events() {
             self.show_now().await;
             if !self.ending.is_set() && self.shared.lease.may_act() {
                 self.gate.open();
@@ -143,7 +143,7 @@ impl RoomActor {
 
     /// Sends the final state, such as the result of the match, when the room ends.
     pub(in crate::room::actor) async fn show_last_state(&mut self) {
-        if self.has_state && self.room.shows_state() {
+        if self.has_state && self.room.is_game() {
             // Send the full state, because the last patch may have been dropped after a failed save.
             self.gate.needs_full_state = true;
             self.show_now().await;

@@ -10,7 +10,6 @@ use super::{
     permits::RESTORE,
 };
 use crate::{
-    adapter::Sealed,
     model::PlayerId,
     room::{Player, RoomError, actor::RoomActor, faults::panic_reports::Failure},
 };
@@ -91,20 +90,20 @@ impl RoomActor {
         let room = &mut self.room;
         let ctx = &mut self.context;
         let running = match hook {
-            Hook::Create(options) => room.on_create(ctx, options),
-            Hook::Restore(state) => room.roomraft_restore_text(Sealed, ctx, state),
-            Hook::Join(player) => room.on_join(ctx, player),
-            Hook::Watch(spectator) => async move { room.check_spectator(ctx, spectator) }.boxed(),
-            Hook::Disconnected(player) => room.on_player_disconnected(ctx, player),
-            Hook::Reconnected(player) => room.on_player_reconnected(ctx, player),
-            Hook::Leave(player, reason) => room.on_leave(ctx, player, reason),
-            Hook::Message(player, kind, data) => room.on_message(ctx, player, kind, data),
-            Hook::RemoteMessage(kind, data, from) => room.on_remote_message(ctx, kind, data, from),
-            Hook::Tick(dt) => room.on_tick(ctx, dt),
+            Hook::Create(options) => room.hooks_mut().on_create(ctx, options),
+            Hook::Restore(state) => room.restore_text(ctx, state),
+            Hook::Join(player) => room.hooks_mut().on_join(ctx, player),
+            Hook::Watch(spectator) => async move { room.hooks_mut().check_spectator(ctx, spectator) }.boxed(),
+            Hook::Disconnected(player) => room.hooks_mut().on_player_disconnected(ctx, player),
+            Hook::Reconnected(player) => room.hooks_mut().on_player_reconnected(ctx, player),
+            Hook::Leave(player, reason) => room.hooks_mut().on_leave(ctx, player, reason),
+            Hook::Message(player, kind, data) => room.hooks_mut().on_message(ctx, player, kind, data),
+            Hook::RemoteMessage(kind, data, from) => room.hooks_mut().on_remote_message(ctx, kind, data, from),
+            Hook::Tick(dt) => room.hooks_mut().on_tick(ctx, dt),
             Hook::Timer(name, data) => async move { room.fire_timer(ctx, name, data) }.boxed(),
             Hook::WorkDone(outcome) => async move { room.on_work_done(ctx, outcome) }.boxed(),
-            Hook::Error(error) => async move { room.on_error(ctx, error).await }.map(Ok).boxed(),
-            Hook::Dispose => room.on_dispose(ctx),
+            Hook::Error(error) => async move { room.hooks_mut().on_error(ctx, error).await }.map(Ok).boxed(),
+            Hook::Dispose => room.hooks_mut().on_dispose(ctx),
         };
         let outcome = guard(HookOf(self.handle.room_type(), name), limit, running).await;
         // What `on_error` throws must not replace the report of that error.

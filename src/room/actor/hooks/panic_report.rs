@@ -26,8 +26,9 @@ impl RoomActor {
     pub(super) fn keep_report(&self, call: &PanickedCall, failure: Failure) {
         // A room that has not started has no state of its own yet.
         if self.core().has_started() {
-            let state = guard_call(HookOf(self.handle.room_type(), "save"), || self.room.try_save(&self.context));
-            let mut report = json!(self.snapshot_of(state.flatten().ok().flatten().unwrap_or_default()));
+            let state = guard_call(HookOf(self.handle.room_type(), "save"), || self.room.save_text(&self.context));
+            let state = state.flatten().ok().flatten().and_then(|text| serde_json::from_str(&text).ok());
+            let mut report = json!(self.snapshot_of(state.unwrap_or_default()));
             report["panic"] = json!(call);
             self.shared.panic_reports.insert(self.handle.id(), report.to_string(), failure);
         }

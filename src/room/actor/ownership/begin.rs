@@ -17,7 +17,7 @@ use super::{
     move_in::FormerOwner,
 };
 use crate::{
-    adapter::{RawSnapshot, Sealed, SnapshotContent, retry_for},
+    adapter::{RawSnapshot, SnapshotContent, retry_for},
     health::{HealthProblem, ProblemKind},
     model::{RoomFailure, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS, SEATS_KEPT_MS},
@@ -286,7 +286,7 @@ impl RoomActor {
 
     /// Restores the room here, unless a server of a newer release takes it.
     async fn restore_or_pass_on(&mut self, state: &str) -> Result<(), Ended> {
-        self.context.release.may_defer = self.room.roomraft_can_defer_restore(Sealed);
+        self.context.release.may_defer = true;
         self.run_first_hook(Hook::Restore(state)).await?;
         let Some(newer) = self.context.release.deferred.take() else { return Ok(()) };
         Box::pin(self.pass_on(&newer)).await?;

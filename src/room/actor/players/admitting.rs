@@ -109,7 +109,7 @@ impl RoomActor {
         let PlayerJoin { player_id, data, entry } = join;
         let applicant =
             self.context.applicant(player_id.clone(), entry.seat_id, data.clone(), entry.connection.login(), way);
-        Ok(guard_call(HookOf(self.handle.room_type(), "admit"), || self.room.check_admission(applicant))?)
+        Ok(guard_call(HookOf(self.handle.room_type(), "admit"), || self.room.hooks().check_admission(applicant))?)
     }
 
     async fn enter(&mut self, join: PlayerJoin, way: Way, admission: Value) {

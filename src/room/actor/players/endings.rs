@@ -3,7 +3,6 @@
 use std::{collections::HashMap, sync::Arc};
 
 use crate::{
-    adapter::Sealed,
     model::{SeatId, TokenHash},
     room::{
         LastView, Player, Received, SessionToken,
@@ -84,7 +83,7 @@ impl RoomActor {
 
     /// A view that fails is left out.
     fn last_view(&self, player: Option<&Player>) -> LastView {
-        let view = || self.room.roomraft_last_view(Sealed, &self.context, player);
+        let view = || self.room.last_view(&self.context, player);
         let view = self.has_state.then(|| guard_call(HookOf(self.handle.room_type(), "view"), view));
         view.and_then(Result::ok).unwrap_or_default()
     }

@@ -190,7 +190,7 @@ impl RoomActor {
             room_id: self.core().room_id.clone(),
             player_id: player.id().clone(),
             session_token: entry.token.text(&self.core().room_id),
-            shows_state: announces_state || self.room.shows_state(),
+            shows_state: announces_state || self.room.is_game(),
         };
         if let Some(response) = (entry.respond)(&joined) {
             entry.connection.send(response);

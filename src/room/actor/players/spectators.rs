@@ -44,7 +44,7 @@ impl RoomActor {
             room_id: core.room_id.clone(),
             player_id,
             session_token: String::new(),
-            shows_state: self.room.shows_state(),
+            shows_state: self.room.is_game(),
         };
         if let Some(response) = respond(&joined) {
             connection.send(response);

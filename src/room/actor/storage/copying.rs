@@ -16,12 +16,12 @@ use super::{
     copy_writer::CopyWriter,
 };
 use crate::{
-    adapter::{RawSnapshot, Sealed, SnapshotContent},
+    adapter::{RawSnapshot, SnapshotContent},
     model::SavedLogins,
     platform::process::thread_cpu_time,
     registry::limits::SNAPSHOT_BYTES_MAX,
     room::{
-        NewCopy, RoomContext, RoomHooks, SaveConfig, SnapshotId, Standby,
+        HostedRoom, NewCopy, RoomContext, SaveConfig, SnapshotId, Standby,
         actor::{
             RoomActor,
             hooks::guard::{HookOf, guard_call},
@@ -88,7 +88,7 @@ impl Copying {
     }
 
     /// Writes a copy. Returns `None` if the state cannot be copied.
-    fn write(&mut self, room: &dyn RoomHooks, context: &RoomContext, may_use_words: bool) -> Option<Bytes> {
+    fn write(&mut self, room: &dyn HostedRoom, context: &RoomContext, may_use_words: bool) -> Option<Bytes> {
         let began = thread_cpu_time();
         let players = CopiedPlayer::all(&self.core.players());
         let was_joined = self.core.was_joined();
@@ -101,7 +101,7 @@ impl Copying {
             Ok(())
         };
         let words = |list: &mut words::Writer| {
-            room.roomraft_write_words(Sealed, context, list)?;
+            room.write_words(context, list)?;
             list.add(&players)?;
             list.add(&was_joined)
         };

@@ -13,8 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{paced_write::write_paced, record::in_own_task};
 use crate::{
     adapter::{
-        AdapterError, AdapterResult, Consistency, DistributedAdapter, RawSnapshot, Sealed, SnapshotContent, retry,
-        retry_for,
+        AdapterError, AdapterResult, Consistency, DistributedAdapter, RawSnapshot, SnapshotContent, retry, retry_for,
     },
     model::{PlayerSnapshot, RoomSnapshot, SavedLogins},
     registry::Rejection,
@@ -174,7 +173,7 @@ impl RoomActor {
 
     /// Calls the room's `save` hook. The version is set because it counts towards the size.
     pub(super) fn next_snapshot(&self) -> Result<RawSnapshot, RoomError> {
-        let state = self.call_save(|| self.room.roomraft_save_text(Sealed, &self.context))?;
+        let state = self.call_save(|| self.room.save_text(&self.context))?;
         Ok(RawSnapshot { version: self.context.saves.version() + 1, ..snapshot(self.core(), state)? })
     }
 
@@ -270,7 +269,7 @@ impl RoomActor {
     fn checked_copy(&self, copy: &Bytes) -> Option<(SnapshotContent, SavedLogins)> {
         let (content, logins) = read_copy(&copy_as_json(copy)).ok()?;
         let mut state = serde_json::from_str(&content.state).ok()?;
-        let check = || self.room.roomraft_prepare_import(Sealed, &mut state, false);
+        let check = || self.room.prepare_import(&mut state, false);
         guard_call(HookOf(self.handle.room_type(), "save"), check).ok()?.ok()?;
         // A snapshot has the logins beside its players.
         let players: Vec<PlayerSnapshot> = serde_json::from_str(&content.players).ok()?;
