@@ -2,7 +2,6 @@
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
-use serde_json::Value;
 use tokio::{
     sync::{mpsc, watch},
     task::AbortHandle,
@@ -16,20 +15,17 @@ use super::{
 use crate::{
     adapter::{RawSnapshot, retry, retry_for},
     manager::room_types::Definition,
-    model::{MigrationStage, RoomPhase, RoomRegistration, RoomState, SavedLogins, ServerEpoch},
+    model::{RoomRegistration, RoomState, SavedLogins, ServerEpoch},
     room::{
         JoinError, RoomContext, RoomHandle,
-        actor::{FormerOwner, MAILBOX_CAPACITY, Mailbox, RoomActor, RoomReceivers, Start, leave_to_others, unregister},
+        actor::{MAILBOX_CAPACITY, Mailbox, RoomActor, RoomReceivers, Start, leave_to_others, unregister},
         core::{Ended, RoomCore},
         faults::watchdog::in_hook,
         output::outbox::Outbox,
         saves::health::SaveHealth,
         shared::Shared,
     },
-    util::{
-        key_order::{InOrder, KeyOrder},
-        log_limit::log_limited,
-    },
+    util::{key_order::InOrder, log_limit::log_limited},
 };
 
 /// How long a starting room tries to read its private record.
@@ -132,8 +128,8 @@ impl Hosting {
             let Ok(room) = std::panic::catch_unwind(AssertUnwindSafe(|| in_hook("factory", || factory()))) else {
                 let reason = "its factory panicked".to_owned();
                 let ended = match start {
-                    Start::Restore { former_owner, .. } => {
-                        leave_to_others(&shared, &exit.core, former_owner, reason.clone()).await
+                    Start::Restore(start) => {
+                        leave_to_others(&shared, &exit.core, start.former_owner, reason.clone()).await
                     }
                     Start::Create { .. } => Ended::Failed(reason.clone()),
                 };
@@ -196,34 +192,11 @@ impl Launch {
                 probation::admit(&shared, &core, &self.record, probation).await?;
             }
         }
-        Ok(how_to_start(&self.record, self.snapshot, self.has_run))
+        Ok(Start::of(&self.record, self.snapshot, self.has_run))
     }
-}
-
-/// Decides whether to create or restore a room. `has_run` is true if the room already ran under this epoch. In that
-/// case the restart counts as a rollback, even if the record still shows the room as waking from sleep.
-fn how_to_start(record: &RoomRegistration, snapshot: Option<(RawSnapshot, SavedLogins)>, has_run: bool) -> Start {
-    let keeps_empty = record.seat_count == 0;
-    if record.state != RoomState::Creating {
-        return Start::Restore {
-            snapshot: snapshot.map(Box::new),
-            former_owner: former_owner(record),
-            failure: record.failure.clone().map(Box::new),
-            is_waking: record.phase() == RoomPhase::Waking && !has_run,
-            keeps_empty,
-        };
-    }
-    let options = serde_json::from_str(&record.options).unwrap_or(Value::Null);
-    Start::Create { options, order: KeyOrder::of(record.options.as_bytes()), keeps_empty }
 }
 
 /// Serializes a new room's options, which its record stores until the room is created.
 pub(crate) fn options_text(options: InOrder<'_>) -> String {
     if options.value.is_null() { String::new() } else { serde_json::to_string(&options).unwrap_or_default() }
-}
-
-/// The server that a migrating room comes from; `None` if the room is not migrating.
-fn former_owner(record: &RoomRegistration) -> Option<FormerOwner> {
-    let migration = record.migration.as_ref().filter(|migration| migration.stage == MigrationStage::Claimed)?;
-    Some(FormerOwner { from: migration.from.clone(), version: migration.version, has_run: record.failure.is_none() })
 }

@@ -74,9 +74,10 @@ pub(crate) use input::{
     mailbox::{Mailbox, WeakMailbox},
 };
 use ownership::lease::{wait_for_abandon, wait_for_stop};
+use ownership::move_in::FormerOwner;
 pub(crate) use ownership::{
-    begin::Start,
-    move_in::{FormerOwner, leave_to_others, park_failed},
+    move_in::{leave_to_others, park_failed},
+    start::Start,
 };
 use players::rollback::Rollback;
 use storage::{copying::Copying, record::Record};

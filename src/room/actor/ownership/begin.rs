@@ -8,13 +8,12 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
-use serde_json::Value;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     lease::{wait_for, wait_for_stop},
-    move_in::FormerOwner,
+    start::{Cause, Restore, Start},
 };
 use crate::{
     adapter::{RawSnapshot, SnapshotContent, retry_for},
@@ -48,26 +47,6 @@ const REPAIRED_WAIT: Duration = Duration::from_millis(REPAIRED_GRACE_MS);
 /// How long such a room keeps its seats while none of its players has returned. Operators need time to tell them.
 const FIRST_RETURN_WAIT: Duration = Duration::from_millis(SEATS_KEPT_MS);
 
-/// How a room starts.
-#[derive(Debug)]
-pub(crate) enum Start {
-    /// Creates the room with `on_create`. If `keeps_empty` is set, the empty room waits for its first player.
-    Create { options: Value, order: KeyOrder, keeps_empty: bool },
-    /// Restores the room from its last snapshot.
-    Restore {
-        /// The snapshot and its logins, if they are already loaded.
-        snapshot: Option<Box<(RawSnapshot, SavedLogins)>>,
-        /// The server that hands the room over; `None` unless this is a migration.
-        former_owner: Option<FormerOwner>,
-        /// The attempts to restore the room since it last ran.
-        failure: Option<Box<RoomFailure>>,
-        /// Whether this claim woke the room from sleep.
-        is_waking: bool,
-        /// Whether no seat is taken, so that the room may wait for its first player.
-        keeps_empty: bool,
-    },
-}
-
 impl RoomActor {
     /// Starts the room. A slow start is a health problem, because players wait for it.
     pub(in crate::room::actor) async fn begin(&mut self, start: Start) -> Result<(), Ended> {
@@ -91,11 +70,13 @@ impl RoomActor {
     async fn become_live(&mut self, start: Start) -> Result<(), Ended> {
         self.wait_for_lease().await?;
         self.gate.close();
-        let has_failed = matches!(&start, Start::Restore { failure: Some(failure), .. } if failure.has_reason());
-        let is_waking = matches!(start, Start::Restore { is_waking: true, .. });
+        let (cause, has_failed) = match &start {
+            Start::Create { .. } => (None, false),
+            Start::Restore(start) => (Some(start.cause), start.failure.as_ref().is_some_and(RoomFailure::has_reason)),
+        };
         let mut stop = self.receivers.stop.clone();
         // A disposal waits for the restore, because the last hooks need the saved state.
-        let is_new = matches!(start, Start::Create { .. });
+        let is_new = cause.is_none();
         let interrupts = move |stop: &Stop| is_new || !matches!(stop, Stop::Dispose(_));
         let made = tokio::select! {
             made = self.create_or_restore(start) => made,
@@ -117,7 +98,7 @@ impl RoomActor {
         if self.transfer.former_owner.is_some() {
             crash_point("migration::restored").await;
         }
-        if is_waking {
+        if cause == Some(Cause::Woken) {
             self.context.expire_requests_after_sleep();
             // Update the record in the background: a player may be waiting, and no former owner needs the confirmation.
             self.record.change(update);
@@ -173,60 +154,53 @@ impl RoomActor {
                 self.context.key_order = KeyOrder::Unknown;
                 created
             }
-            Start::Restore { snapshot, former_owner, failure, is_waking, keeps_empty } => {
-                self.transfer.former_owner = former_owner;
-                self.transfer.is_restoring = true;
-                let (snapshot, logins) = match snapshot {
-                    Some(snapshot) => *snapshot,
-                    None => self.load().await?,
-                };
-                if let Some(former_owner) =
-                    self.transfer.former_owner.as_ref().filter(|former_owner| snapshot.version < former_owner.version)
-                {
-                    let found = snapshot.version;
-                    let offered = former_owner.version;
-                    return Err(Ended::Failed(format!("its snapshot has version {found}, but {offered} was offered")));
-                }
-                self.context.saves.restored(&snapshot);
-                self.note_origin(&snapshot);
-                if self.shared.standby.get().is_some() && !is_waking {
-                    // Assume that a copy exists: a standby that was not queried, or did not respond, may still hold
-                    // one.
-                    self.context.saves.copied();
-                }
-                let former_owner = self.transfer.former_owner.as_ref();
-                let may_have_lost_changes = former_owner.is_none_or(|owner| !owner.has_run) && !is_waking;
-                let is_first_attempt =
-                    failure.as_ref().is_none_or(|failure| failure.attempts <= 1 && !failure.has_reason());
-                let may_use_copy = is_first_attempt && may_have_lost_changes && former_owner.is_none();
-                let copy = self.find_copy(&snapshot, may_use_copy).await;
-                let _permit = self.wait_for_turn(copy.as_ref().map_or(snapshot.content.bytes(), Bytes::len)).await?;
-                // Moves and wakes follow the capacity, and a room that restarts after a panic has just freed its memory.
-                let is_takeover = failure.is_some() && self.transfer.former_owner.is_none() && !is_waking;
-                let admission = OptionFuture::from(is_takeover.then(|| self.shared.memory.admit_restore())).await;
-                let copy = copy.and_then(|copy| self.accept_copy(&copy));
-                self.context.release.behind_copy = copy.is_some().then(|| Arc::clone(&snapshot.content.state));
-                let (content, logins) = copy.unwrap_or((snapshot.content, logins));
-                self.expect_players(&content, &logins)?;
-                if matches!(admission, Some(None)) && Box::pin(self.prepare_to_leave(&content.state)).await {
-                    self.transfer.is_untried = is_first_attempt;
-                    return Err(Ended::Parked);
-                }
-                self.expect_view_after_restore();
-                // A locked room does not wait for a first player, since nobody could join it.
-                self.keep_while_empty(keeps_empty && !self.core().was_joined() && !self.core().is_locked());
-                if may_have_lost_changes {
-                    self.note_rollback();
-                }
-                self.context.blame.history = self.shared.restarts.history(&self.core().room_id);
-                let restored = self.restore(&content.state, failure).await;
-                self.context.release.behind_copy = None;
-                if self.context.release.must_store_copy && matches!(restored, Err(Ended::Failed(_) | Ended::Parked)) {
-                    Box::pin(self.store_unreadable_copy(&content.state)).await;
-                }
-                restored
-            }
+            Start::Restore(start) => self.restore_from_snapshot(*start).await,
         }
+    }
+
+    async fn restore_from_snapshot(&mut self, start: Restore) -> Result<(), Ended> {
+        let Restore { cause, snapshot, former_owner, failure, keeps_empty } = start;
+        let offered = former_owner.as_ref().map_or(0, |owner| owner.version);
+        self.transfer.former_owner = former_owner;
+        self.transfer.is_restoring = true;
+        let (snapshot, logins) = match snapshot {
+            Some(snapshot) => snapshot,
+            None => self.load().await?,
+        };
+        let found = snapshot.version;
+        if found < offered {
+            return Err(Ended::Failed(format!("its snapshot has version {found}, but {offered} was offered")));
+        }
+        self.context.saves.restored(&snapshot);
+        self.note_origin(&snapshot);
+        if self.shared.standby.get().is_some() && cause != Cause::Woken {
+            // Assume that a copy exists: a standby that was not queried, or did not respond, may still hold one.
+            self.context.saves.copied();
+        }
+        let copy = self.find_copy(&snapshot, cause.may_use_copy()).await;
+        let _permit = self.wait_for_turn(copy.as_ref().map_or(snapshot.content.bytes(), Bytes::len)).await?;
+        let admission = OptionFuture::from(cause.must_check_memory().then(|| self.shared.memory.admit_restore())).await;
+        let copy = copy.and_then(|copy| self.accept_copy(&copy));
+        self.context.release.behind_copy = copy.is_some().then(|| Arc::clone(&snapshot.content.state));
+        let (content, logins) = copy.unwrap_or((snapshot.content, logins));
+        self.expect_players(&content, &logins)?;
+        if matches!(admission, Some(None)) && Box::pin(self.prepare_to_leave(&content.state)).await {
+            self.transfer.is_untried = cause == Cause::TakenOver;
+            return Err(Ended::Parked);
+        }
+        self.expect_view_after_restore();
+        // A locked room does not wait for a first player, since nobody could join it.
+        self.keep_while_empty(keeps_empty && !self.core().was_joined() && !self.core().is_locked());
+        if cause.may_have_lost_changes() {
+            self.note_rollback();
+        }
+        self.context.blame.history = self.shared.restarts.history(&self.core().room_id);
+        let restored = self.restore(&content.state, cause, failure.map(Box::new)).await;
+        self.context.release.behind_copy = None;
+        if self.context.release.must_store_copy && matches!(restored, Err(Ended::Failed(_) | Ended::Parked)) {
+            Box::pin(self.store_unreadable_copy(&content.state)).await;
+        }
+        restored
     }
 
     /// Returns the JSON of a state that is newer than the snapshot: the room's own after a panic, or else its standby's.
@@ -261,8 +235,8 @@ impl RoomActor {
         is_stored
     }
 
-    async fn restore(&mut self, state: &str, failure: Option<Box<RoomFailure>>) -> Result<(), Ended> {
-        let is_moved = self.transfer.former_owner.as_ref().is_some_and(|owner| owner.has_run);
+    async fn restore(&mut self, state: &str, cause: Cause, failure: Option<Box<RoomFailure>>) -> Result<(), Ended> {
+        let is_moved = cause == Cause::Moved;
         let began = Instant::now().into_std();
         let fallback = Fallback::new(is_moved.then(|| began + self.shared.give_back_within));
         let is_attempt = failure.is_some();

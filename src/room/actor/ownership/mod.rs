@@ -2,6 +2,7 @@
 //!
 //! | file | job |
 //! |---|---|
+//! | `start` | decides how the room starts |
 //! | `begin` | creates or restores the room |
 //! | `lease` | pauses it without a lease, and waits for stop requests |
 //! | `move_out` | the source's side of a move |
@@ -13,3 +14,4 @@ pub(super) mod lease;
 pub(super) mod move_in;
 mod move_out;
 mod pass_on;
+pub(super) mod start;

@@ -30,8 +30,6 @@ pub(crate) struct FormerOwner {
     pub(crate) from: ServerId,
     /// The version of the snapshot that was offered.
     pub(crate) version: u64,
-    /// False if that server took over the ownerless room, and passed it on without running it.
-    pub(crate) has_run: bool,
 }
 
 impl RoomActor {
