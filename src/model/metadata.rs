@@ -48,13 +48,6 @@ impl Metadata {
         Self::of(entries)
     }
 
-    /// Like [`merged`](Self::merged), but an attribute of `changes` that is `null` is removed.
-    pub(crate) fn changed(&self, changes: &Self) -> Self {
-        let mut entries = self.merged(changes).entries().clone();
-        entries.retain(|key, _| !changes.value(key).is_some_and(Value::is_null));
-        Self::of(entries)
-    }
-
     /// Returns the value of an attribute.
     pub fn value(&self, key: &str) -> Option<&Value> {
         self.entries().get(key)

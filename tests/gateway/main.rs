@@ -3,6 +3,7 @@
 
 mod address_budgets;
 mod admission;
+mod attributes;
 mod authentication;
 mod backends;
 mod calls;

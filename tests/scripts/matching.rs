@@ -27,12 +27,11 @@ async fn room_that_sets_its_title_is_still_found_by_its_creators_attributes() {
 }
 
 #[tokio::test]
-async fn set_metadata_changes_only_its_keys_and_null_deletes_one() {
+async fn set_metadata_replaces_what_earlier_calls_have_set() {
     let cluster = in_memory(PROBE, "").await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
-    let code =
-        "room.setMetadata({ a: 1, b: 2, c: 3 }); room.setMetadata({ a: null, b: [null], $match: 1 }); room.metadata";
-    assert_eq!(ada.run(code).await, json!({ "b": [null], "c": 3 }));
+    let code = "room.setMetadata({ a: 1, b: 2 }); room.setMetadata({ b: null, c: 3, $match: 1 }); room.metadata";
+    assert_eq!(ada.run(code).await, json!({ "b": null, "c": 3 }));
 }
 
 #[tokio::test]

@@ -71,6 +71,10 @@ impl Keys {
         expected.iter().all(|(key, value)| is_same(self.value(key), value))
     }
 
+    pub(super) fn into_entries(self) -> Entries {
+        self.entries
+    }
+
     fn value(&self, key: &str) -> &Value {
         self.entries.get(key).unwrap_or(&Value::Null)
     }

@@ -357,9 +357,10 @@ fn kick_player(ctx: &RoomContext, host: &PlayerId, Kick { player, reason }: Kick
 
 fn set_metadata(ctx: &RoomContext, changes: Entries) -> Result<(), String> {
     let mut entries = ctx.metadata().entries().clone();
-    // A queue's own key takes none of the game's space, and `set_metadata` keeps it.
+    // A queue's own key takes none of the game's space, and `replace_metadata` keeps it.
     entries.remove("$match");
-    Keys::from(entries).check(changes.clone(), METADATA_BYTES_MAX).map_err(|problem| format!("metadata: {problem}"))?;
-    ctx.set_metadata(changes.into_iter().collect());
+    let mut keys = Keys::from(entries);
+    keys.write(keys.check(changes, METADATA_BYTES_MAX).map_err(|problem| format!("metadata: {problem}"))?);
+    ctx.replace_metadata(&keys.into_entries().into_iter().collect());
     Ok(())
 }
