@@ -13,6 +13,7 @@ use crate::{
         message::{ERROR, TICK},
     },
     room::{HookInput, Outgoing, Player, RoomContext, RoomError, Step, Steps},
+    util::key_order::Ordered,
 };
 
 impl Step {
@@ -21,8 +22,8 @@ impl Step {
     /// # Errors
     /// [`RoomError::Malformed`] names the wrong field.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, RoomError> {
-        let read = if input::is_in_range(&self.input) {
-            T::deserialize(&self.input).or_else(|_| lenient::read(&mut self.input.clone()))
+        let read = if input::is_in_range(&self.input.value) {
+            lenient::read_in_order(&self.input.value, &self.input.order)
         } else {
             Err("a number is too large".to_owned())
         };
@@ -50,6 +51,7 @@ pub(super) fn restore(ctx: &mut RoomContext, mut steps: Box<Steps>) {
 pub(super) fn receive(ctx: &mut RoomContext, player: &Player, data: Value) {
     let rate = ctx.tick_rate();
     let now_ms = millis(ctx.clock().boot());
+    let data = Ordered { value: data, order: std::mem::take(&mut ctx.key_order) };
     if let Err(problem) = ctx.steps.get_or_insert_default().receive(player.id(), data, rate, now_ms) {
         player.send(ERROR, &json!({ "message": problem }));
     }
@@ -78,8 +80,8 @@ fn run_tick<R: Room>(room: &mut R, ctx: &mut RoomContext, rate: u32) {
     for (id, step) in due {
         let Some(player) = ctx.player(&id) else { continue };
         ctx.acting_player = Some(id);
-        let admitted = ctx.blame.admit(&player, "on_step", &step.input);
-        ctx.blame.set_costly_input(|| HookInput::Step { input: step.input.clone(), seen: step.seen() });
+        let admitted = ctx.blame.admit(&player, "on_step", &step.input.value);
+        ctx.blame.set_costly_input(|| HookInput::Step { input: step.input.value.clone(), seen: step.seen() });
         if let Err(error) = admitted.and_then(|()| room.on_step(ctx, &player, step)) {
             player.send(ERROR, &json!({ "message": error.to_string() }));
         }

@@ -69,6 +69,13 @@ pub(crate) fn read<T: DeserializeOwned>(value: &mut Value) -> Result<T, String> 
         .or_else(|_| read_with(value, 0, |value| InOrder::from(value).read(serde_path_to_error::deserialize)))
 }
 
+/// Like [`read`], with the keys in this order.
+pub(crate) fn read_in_order<T: DeserializeOwned>(value: &Value, order: &KeyOrder) -> Result<T, String> {
+    order.read(value).or_else(|_| {
+        read_with(&mut value.clone(), 0, |value| order.apply(value).read(serde_path_to_error::deserialize))
+    })
+}
+
 /// Like [`read`], but with a custom deserializer. If `deserialize` wraps `value` in outer JSON values, `depth` is their
 /// number; these levels are removed from error paths.
 pub(crate) fn read_with<T>(

@@ -165,6 +165,12 @@ pub(crate) fn is_step(text: &[u8]) -> bool {
     after_kind(text, STEP).is_some()
 }
 
+/// Returns the short form of a step without its first element. Does not parse it.
+pub(crate) fn step_data(text: &[u8]) -> Option<Vec<u8>> {
+    let rest = after_kind(text, STEP)?.trim_ascii_start();
+    Some([b"[", rest.strip_prefix(b",").unwrap_or(rest)].concat())
+}
+
 fn second_element(text: &[u8], kind: i64) -> Option<Value> {
     let rest = after_kind(text, kind)?.trim_ascii_start().strip_prefix(b",")?;
     leading_scalar(rest).map(|(element, _)| element)

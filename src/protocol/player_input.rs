@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json, value::RawValue};
 
-use super::calls::RoomMessage;
+use super::{calls::RoomMessage, lenient};
 use crate::util::key_order::KeyOrder;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -19,6 +19,15 @@ pub(crate) struct PlayerInput {
 impl PlayerInput {
     pub(crate) fn new(message_type: &str, data: Value) -> Self {
         Self { message_type: message_type.to_owned(), data, text: None }
+    }
+
+    /// Reads the JSON of a message's data. Text that needs a repair loses the order of its keys.
+    pub(crate) fn of_data(message_type: &str, text: &[u8]) -> Option<Self> {
+        let Ok(data) = serde_json::from_slice(text) else {
+            return Some(Self::new(message_type, lenient::parse(text).ok()?));
+        };
+        let text = KeyOrder::matters_for(&data).then(|| String::from_utf8_lossy(text).into());
+        Some(Self { text, ..Self::new(message_type, data) })
     }
 
     /// Reads the JSON of `{type, data}`.

@@ -10,7 +10,6 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use serde_json::Value;
 use tokio::sync::{Notify, mpsc::UnboundedSender};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -27,6 +26,7 @@ use super::{
 use crate::{
     clock::Clock,
     model::{Epoch, Metadata, PlayerId, RoomEpoch, RoomId, RoomKind, RoomRegistration, RoomType, RoomUpdate, SeatId},
+    util::key_order::Ordered,
 };
 
 /// Maximum number of former players that a match remembers.
@@ -323,8 +323,8 @@ impl RoomCore {
     }
 
     /// Creates a player or spectator, without connecting it or adding it to the room.
-    pub(crate) fn new_player(&self, id: PlayerId, seat_id: SeatId, data: Value) -> Player {
-        Player::new(id, seat_id, data, self.room_id.clone(), Arc::clone(&self.outbox), self.effects.clone())
+    pub(crate) fn new_player(&self, id: PlayerId, seat_id: SeatId, data: impl Into<Ordered>) -> Player {
+        Player::new(id, seat_id, data.into(), self.room_id.clone(), Arc::clone(&self.outbox), self.effects.clone())
     }
 
     pub(crate) fn insert(&self, player: Player) {

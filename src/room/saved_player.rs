@@ -1,10 +1,12 @@
 //! A player's entry in a snapshot.
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::{Player, output::counts::Counts};
-use crate::model::{PlayerId, PlayerSnapshot, SeatId};
+use crate::{
+    model::{PlayerId, PlayerSnapshot, SeatId},
+    util::key_order::Ordered,
+};
 
 /// Has the JSON of a [`PlayerSnapshot`], whose readers ignore the counts.
 #[derive(Serialize, Deserialize)]
@@ -12,19 +14,20 @@ use crate::model::{PlayerId, PlayerSnapshot, SeatId};
 pub(crate) struct SavedPlayer {
     pub(crate) id: PlayerId,
     pub(crate) seat_id: SeatId,
-    pub(crate) data: Value,
+    pub(crate) data: Ordered,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) counts: Option<Counts>,
 }
 
 impl SavedPlayer {
     pub(crate) fn of(player: &Player, has_counts: bool) -> Self {
-        Self { counts: Some(player.counts()).filter(|counts| has_counts && counts.is_used), ..player.snapshot().into() }
+        let counts = Some(player.counts()).filter(|counts| has_counts && counts.is_used);
+        Self { id: player.id().clone(), seat_id: player.seat_id(), data: player.ordered_data(), counts }
     }
 }
 
 impl From<PlayerSnapshot> for SavedPlayer {
     fn from(PlayerSnapshot { id, seat_id, data }: PlayerSnapshot) -> Self {
-        Self { id, seat_id, data, counts: None }
+        Self { id, seat_id, data: data.into(), counts: None }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::{
@@ -19,6 +18,7 @@ use crate::{
         Epoch, InvalidId, Metadata, NewRoom, NewServer, PlayerId, RoomId, RoomRegistration, RoomType, SeatId, ServerId,
         ServerRegistration,
     },
+    util::key_order::Ordered,
 };
 
 /// A room's context, and the effects that its hooks have requested.
@@ -51,7 +51,7 @@ impl Stage {
         let mut stage = Self::of_room(saved_type.clone(), room_id.clone(), config, clock.clone(), Arc::default())?;
         stage.set_metadata(room.metadata());
         for player in room.players() {
-            stage.enter(player.id().clone(), player.data(), player.team()).0.set_login(player.kept_login());
+            stage.enter(player.id().clone(), player.ordered_data(), player.team()).0.set_login(player.kept_login());
         }
         Ok(stage)
     }
@@ -83,7 +83,7 @@ impl Stage {
     }
 
     /// Adds a player to the room. The returned queue receives the messages sent to the player.
-    pub(crate) fn enter(&mut self, id: PlayerId, data: Value, team: Option<usize>) -> (Player, SendQueue) {
+    pub(crate) fn enter(&mut self, id: PlayerId, data: impl Into<Ordered>, team: Option<usize>) -> (Player, SendQueue) {
         self.seats += 1;
         let seat_id = team.map_or(SeatId(self.seats), |team| SeatId(self.seats).with_team(team));
         let player = self.core.new_player(id, seat_id, data);

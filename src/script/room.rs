@@ -92,7 +92,7 @@ impl Room for ScriptRoom {
         let mut present = ctx.players();
         present.sort_by_cached_key(|player| players.iter().position(|id| id == player.id()).unwrap_or(usize::MAX));
         for player in &present {
-            self.add_player(ctx, Hook::OnRestore, player, &player.data().to_string())?;
+            self.add_player(ctx, Hook::OnRestore, player, &serde_json::to_string(&player.ordered_data())?)?;
         }
         let known = json!(fields).to_string();
         if ctx.release.carried.is_some() {
@@ -106,7 +106,7 @@ impl Room for ScriptRoom {
 
     // `check_join` cannot lend the context, so `checkJoin` runs here.
     fn on_join(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
-        self.add_player(ctx, Hook::OnJoin, player, &from_player("playerData", &player.data())?)?;
+        self.add_player(ctx, Hook::OnJoin, player, &from_player("playerData", player.ordered_data().in_order())?)?;
         self.player_hook(ctx, Hook::CheckJoin, player, None)?;
         let profile = player.admission().filter(Value::is_object).map(|profile| profile.to_string());
         self.player_hook(ctx, Hook::OnJoin, player, profile.as_deref().map(Json))
@@ -159,7 +159,7 @@ impl Room for ScriptRoom {
     }
 
     fn on_step(&mut self, ctx: &mut RoomContext, player: &Player, step: Step) -> Result<(), RoomError> {
-        let input = from_player("step", &step.read::<Value>()?)?;
+        let input = from_player("step", step.input.order.apply(&step.read()?))?;
         let arguments = [id(player), Json(&input), Number(step.seen()), Flag(step.is_repeated())];
         self.run(ctx, Hook::OnStep.into(), |engine| engine.run("step", &arguments))
     }
@@ -237,7 +237,7 @@ impl ScriptRoom {
         if !self.has(Hook::CheckJoin) {
             return Ok(());
         }
-        let data = from_player("playerData", &spectator.data())?;
+        let data = from_player("playerData", spectator.ordered_data().in_order())?;
         let login = claims(&spectator.login());
         let arguments = [id(spectator), Json(&data), Json(&login)];
         self.run(ctx, Hook::CheckJoin.into(), |engine| engine.run("checkSpectator", &arguments))

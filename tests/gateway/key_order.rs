@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::StreamExt;
-use roomraft::{adapter::Consistency, model::RoomRegistration, prelude::*};
+use roomraft::{adapter::Consistency, game::Step, model::RoomRegistration, prelude::*};
 use test_support::{ordered_map::OrderedMap, player::Player as Client, wait::until};
 
 use crate::{
@@ -166,4 +166,37 @@ async fn relay_room_passes_on_keys_and_large_numbers_as_they_were_sent() {
         };
         assert!(heard.contains(sent), "{heard}");
     }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Hands {}
+
+impl Room for Hands {
+    type Input = ();
+    const CONFIG: RoomConfig = RoomConfig::new().tick_rate(10);
+    const STEPS: bool = true;
+
+    fn on_step(&mut self, _: &mut RoomContext, player: &Player, step: Step) -> Result<(), RoomError> {
+        let maps: [OrderedMap<String, u32>; 2] = [player.data_as()?, step.read()?];
+        player.send("keys", &maps.map(|map| map.0.into_iter().map(|(key, _)| key).collect::<String>()));
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn order_of_player_data_and_steps_survives_a_relay_and_a_move() {
+    let [owner, gateway, _] = relaying().await;
+    owner.room::<Hands>("hands").expect("a valid type");
+    let room = owner.manager().create(&"hands".parse().expect("a name"), Value::Null).await.expect("a room");
+    gateway.room::<Hands>("hands").expect("a valid type");
+    let mut ada = Client::connect(&address(&gateway)).await.expect("connected");
+    let join = format!(r#"[0,1,"JoinRoom",{{"roomId":"{}","playerData":{{"z":1,"a":2}}}}]"#, room.id());
+    ada.send_text(&join).await.expect("connected");
+    ada.send_text(r#"[8,1,{"y":1,"b":2}]"#).await.expect("connected");
+    assert_eq!(ada.heard("keys").await.expect("an answer"), json!(["za", "yb"]));
+
+    owner.manager().migrate_room(room.id(), &gateway.manager().options().server_id).await.expect("a move");
+    // It repeats the last input, which the room has saved.
+    ada.send_text("[8,2]").await.expect("connected");
+    assert_eq!(ada.heard("keys").await.expect("an answer"), json!(["za", "yb"]));
 }

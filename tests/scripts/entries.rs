@@ -38,3 +38,19 @@ async fn options_and_inputs_keep_the_order_of_their_keys_and_their_numbers() {
         assert_eq!(echo[2].as_f64(), Some(1e18));
     }
 }
+
+#[tokio::test]
+async fn player_data_and_steps_keep_the_order_of_their_keys() {
+    let script = "export default {
+      settings: { tickRate: 30 },
+      onStep: (room, player, input) => room.send(player.id, 'echo', [player.data, input].map((it) => JSON.stringify(it))),
+    }";
+    let cluster = in_memory(script, "").await;
+    let sent = r#"{"z":1,"a":[{"y":1,"x":2}]}"#;
+    let mut ada = Player::connect(&cluster.any().gateway).await.expect("connected");
+    ada.send_text(&format!(r#"[0,1,"JoinRoom",{{"roomType":"game","playerData":{sent}}}]"#)).await.expect("connected");
+    for step in [format!("[8,1,{sent}]"), "[8,2]".to_owned()] {
+        ada.send_text(&step).await.expect("connected");
+        assert_eq!(ada.heard("echo").await.expect("an answer"), json!([sent, sent]));
+    }
+}

@@ -319,7 +319,10 @@ impl Caller {
 
     /// Records what the client has said of itself, for its next room.
     fn introduce(&self, extras: &EntryExtras, player_data: &Value) {
-        let player_data = (!player_data.is_null()).then(|| player_data.to_string().into());
+        let player_data = (!player_data.is_null())
+            .then(|| extras.player_data_order.write(player_data).ok())
+            .flatten()
+            .map(Into::into);
         let EntryExtras { counts, remembers, last_send, .. } = *extras;
         self.connection.set_arrival(Arrival { counts, remembers, last_send, player_data });
         self.connection.set_reads_list_shifts(extras.list_shifts);

@@ -9,8 +9,8 @@ use crate::{
     protocol::{
         AuthenticateInput, COUNTS, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput, LAST_SEND,
         ListRoomsInput, PLAYER_DATA, Packet, PacketError, PlayerInput, REMEMBERS, ROOM_KEY, ReconnectRoomInput,
-        RequestId, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, call_id, is_message, is_step, lenient,
-        message, normalize_names, not_handled, resolve_create, resolve_room_key, split_send_number, take_relay_offer,
+        RequestId, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, call_id, is_message, lenient, message,
+        normalize_names, not_handled, resolve_create, resolve_room_key, split_send_number, step_data, take_relay_offer,
     },
     util::key_order::KeyOrder,
 };
@@ -89,6 +89,7 @@ pub(in crate::gateway) struct EntryExtras {
     pub(in crate::gateway) last_send: u64,
     /// That of a `ReconnectRoom`.
     pub(in crate::gateway) player_data: Value,
+    pub(in crate::gateway) player_data_order: KeyOrder,
     pub(in crate::gateway) options_order: KeyOrder,
 }
 
@@ -105,6 +106,7 @@ impl EntryExtras {
             remembers: is_reconnect && take(REMEMBERS) == true,
             last_send: lenient::read(&mut take(LAST_SEND)).unwrap_or(0),
             player_data: if is_reconnect { take(PLAYER_DATA) } else { Value::Null },
+            player_data_order: KeyOrder::Unknown,
             options_order: KeyOrder::Unknown,
         }
     }
@@ -189,12 +191,7 @@ fn parse_message(packet: &[u8], content: &Value) -> Option<PlayerInput> {
 
 /// Reads `[8, …]`, which is short for a `$step` with the data `[…]`.
 fn step(text: &[u8]) -> Option<Call> {
-    if !is_step(text) {
-        return None;
-    }
-    let Ok(Value::Array(mut parts)) = lenient::parse(text) else { return None };
-    parts.remove(0);
-    Some(Call::RoomMessage(PlayerInput::new(message::STEP, parts.into()), None))
+    Some(Call::RoomMessage(PlayerInput::of_data(message::STEP, &step_data(text)?)?, None))
 }
 
 fn parse_call(packet: &[u8], id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
@@ -208,6 +205,13 @@ fn parse_call(packet: &[u8], id: Value, name: &str, mut input: Value) -> Result<
     let mut extras =
         if is_entry { EntryExtras::take(&mut input, name == call::RECONNECT_ROOM) } else { EntryExtras::default() };
     let id = CallId { id, unknown_fields: normalize_names(name, &mut input), wants_reason };
+    let order_of = |field: &str, value: &Value| {
+        if KeyOrder::matters_for(value) {
+            lenient::key_order(packet).into_item(3).into_member(field)
+        } else {
+            KeyOrder::Unknown
+        }
+    };
     Ok(match name {
         call::JOIN_ROOM => {
             resolve_room_key(key, &mut input)
@@ -218,12 +222,12 @@ fn parse_call(packet: &[u8], id: Value, name: &str, mut input: Value) -> Result<
             if input.room_id.is_none() && input.room_type.is_none() {
                 return Err(id.error(ErrorCode::InvalidRequest, "JoinRoom needs a roomType or a roomId"));
             }
-            if KeyOrder::matters_for(&input.options) {
-                extras.options_order = lenient::key_order(packet).into_item(3).into_member("options");
-            }
+            extras.options_order = order_of("options", &input.options);
+            extras.player_data_order = order_of(PLAYER_DATA, &input.player_data);
             Call::Join { id, input: Box::new(input), wants_addresses, extras: Box::new(extras) }
         }
         call::RECONNECT_ROOM => {
+            extras.player_data_order = order_of(PLAYER_DATA, &extras.player_data);
             Call::Reconnect { input: parse(&id, &mut input)?, id, wants_addresses, extras: Box::new(extras) }
         }
         call::LEAVE_ROOM => Call::Leave { id },

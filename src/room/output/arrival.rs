@@ -5,6 +5,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::util::key_order::{KeyOrder, Ordered};
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Arrival {
     /// Whether it numbers its sends, and counts the messages that have no id.
@@ -21,6 +23,12 @@ impl Arrival {
     /// That of the same client when it comes back.
     pub(crate) fn returning(self) -> Self {
         Self { remembers: true, ..self }
+    }
+
+    /// Gives a join's data the order of keys that the client has sent.
+    pub(crate) fn order(&self, data: Value) -> Ordered {
+        let text = self.player_data.as_ref().filter(|_| KeyOrder::matters_for(&data));
+        Ordered { order: text.map(|text| KeyOrder::of(text.as_bytes())).unwrap_or_default(), value: data }
     }
 
     pub(crate) fn parsed_player_data(&self) -> Value {

@@ -12,10 +12,10 @@ use tokio::time::Instant;
 
 use crate::{
     adapter::{RawSnapshot, SnapshotContent},
-    model::{KeptLogin, PlayerSnapshot, RoomEpoch, RoomId, SavedLogins},
+    model::{KeptLogin, PlayerId, RoomEpoch, RoomId, SavedLogins, SeatId},
     registry::limits::SNAPSHOT_BYTES_MAX,
     room::Player,
-    util::{json_nesting::cut_after, words},
+    util::{json_nesting::cut_after, key_order::Ordered, words},
 };
 
 /// Sends copies of local rooms to the standby, and fetches the copies of rooms that this server takes over.
@@ -64,9 +64,11 @@ impl SnapshotId {
 
 /// A player's entry in a standby copy.
 #[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct CopiedPlayer {
-    #[serde(flatten)]
-    player: PlayerSnapshot,
+    id: PlayerId,
+    seat_id: SeatId,
+    data: Ordered,
     #[serde(default)]
     login: KeptLogin,
 }
@@ -76,7 +78,12 @@ impl CopiedPlayer {
         let logins = Player::logins(players);
         players
             .iter()
-            .map(|player| Self { player: player.snapshot(), login: logins.on_seat(player.seat_id()) })
+            .map(|player| Self {
+                id: player.id().clone(),
+                seat_id: player.seat_id(),
+                data: player.ordered_data(),
+                login: logins.on_seat(player.seat_id()),
+            })
             .collect()
     }
 }
@@ -95,7 +102,7 @@ pub(crate) fn read_copy(copy: &[u8]) -> serde_json::Result<(SnapshotContent, Sav
     let (cut, rest) = cut_after(str::from_utf8(copy).map_err(serde_json::Error::custom)?, "[");
     let (state, players, was_joined): (&RawValue, &RawValue, bool) = serde_json::from_str(&rest)?;
     let copied: Vec<CopiedPlayer> = serde_json::from_str(players.get()).unwrap_or_default();
-    let logins = SavedLogins::new(copied.into_iter().map(|copied| (copied.player.seat_id, copied.login)));
+    let logins = SavedLogins::new(copied.into_iter().map(|copied| (copied.seat_id, copied.login)));
     Ok((
         SnapshotContent { state: cut.unwrap_or(state.get()).into(), players: players.get().into(), was_joined },
         logins,

@@ -15,19 +15,19 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use self::queue::{CREDIT_DIVISOR, Queue};
-use crate::model::PlayerId;
+use crate::{model::PlayerId, util::key_order::Ordered};
 
 /// One input of a player in a room with [steps](crate::guide::steps).
 #[derive(Debug)]
 pub struct Step {
-    pub(crate) input: Value,
+    pub(crate) input: Ordered,
     seen: f64,
     is_repeated: bool,
 }
 
 impl Step {
     pub(crate) fn new(input: Value, seen: f64) -> Self {
-        Self { input, seen, is_repeated: false }
+        Self { input: input.into(), seen, is_repeated: false }
     }
 
     /// The (fractional) tick that the client was showing for other players when it made this input. Never later than
@@ -59,7 +59,7 @@ impl Steps {
     }
 
     /// Queues the input of a `$step` message. `rate` is in ticks per second.
-    pub(crate) fn receive(&mut self, player: &PlayerId, data: Value, rate: u32, now_ms: u64) -> Result<(), String> {
+    pub(crate) fn receive(&mut self, player: &PlayerId, data: Ordered, rate: u32, now_ms: u64) -> Result<(), String> {
         match self.queues.get_mut(player) {
             Some(queue) => queue.receive(data, rate, now_ms),
             None => self.queues.entry(player.clone()).or_insert(Queue::new(rate)).receive(data, rate, now_ms),
@@ -89,7 +89,7 @@ impl Steps {
         let mut queues: Vec<_> = self.queues.iter_mut().collect();
         shuffle(&mut queues, self.tick);
         for (player, queue) in queues {
-            for sent in queue.take_due(rate).filter(|sent| !sent.input.is_null()) {
+            for sent in queue.take_due(rate).filter(|sent| !sent.input.value.is_null()) {
                 let seen = sent.seen.map_or(now, |seen| seen.min(now));
                 due.push((player.clone(), Step { input: sent.input, seen, is_repeated: sent.is_repeated }));
             }

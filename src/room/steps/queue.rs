@@ -5,7 +5,7 @@ use std::collections::{VecDeque, vec_deque::Drain};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{model::safe_integer, protocol::json_bytes};
+use crate::{model::safe_integer, protocol::json_bytes, util::key_order::Ordered};
 
 /// Number of inputs that may stay queued after a tick, as a jitter buffer, unless the client allows more.
 pub(super) const SLACK: usize = 2;
@@ -21,7 +21,7 @@ const INPUT_BYTES_MAX: usize = 256;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Sent {
-    pub(super) input: Value,
+    pub(super) input: Ordered,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) seen: Option<f64>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -77,7 +77,8 @@ impl Queue {
 
     /// Queues a step, given as `[number]` or `[number, input, seen?, repeated?, buffer?]`. Ignores the step if it is
     /// out of sequence or the queue is full; the client then resends it. The queue holds `rate + credit` inputs.
-    pub(super) fn receive(&mut self, mut data: Value, rate: u32, now_ms: u64) -> Result<(), String> {
+    pub(super) fn receive(&mut self, step: Ordered, rate: u32, now_ms: u64) -> Result<(), String> {
+        let Ordered { value: mut data, order } = step;
         let number = unsigned(&data[0]).ok_or("a step is [number, input, seen, repeated]")?;
         if number != self.received() + 1 || self.waiting.len() >= (rate + self.credit) as usize {
             return Ok(());
@@ -87,11 +88,11 @@ impl Queue {
         }
         let mut outcome = Ok(());
         if let Some(input) = data.get_mut(1) {
-            self.last.input = input.take();
+            self.last.input = Ordered { value: input.take(), order: order.into_item(1) };
             self.last.seen = data[2].as_f64();
-            if !json_bytes(&self.last.input).is_ok_and(|bytes| bytes <= INPUT_BYTES_MAX) {
+            if !json_bytes(&self.last.input.value).is_ok_and(|bytes| bytes <= INPUT_BYTES_MAX) {
                 // Acknowledge the oversized step anyway, or the client would resend it forever.
-                self.last.input = Value::Null;
+                self.last.input = Ordered::default();
                 outcome = Err(format!("step {number} is skipped: its input has more than {INPUT_BYTES_MAX} bytes"));
             }
         } else {
@@ -116,7 +117,7 @@ impl Queue {
         if let Some(last) = (count as usize).checked_sub(1) {
             self.applied_arrived_ms = self.waiting[last].arrived_ms;
         }
-        let has_input = self.waiting.iter().take(count as usize).any(|sent| !sent.input.is_null());
+        let has_input = self.waiting.iter().take(count as usize).any(|sent| !sent.input.value.is_null());
         self.ticks_without_input = if has_input { 0 } else { self.ticks_without_input.saturating_add(1) };
         self.waiting.drain(..count as usize)
     }

@@ -23,7 +23,7 @@ fn ada() -> PlayerId {
 
 impl Log {
     fn send(&mut self, data: Value) {
-        self.steps.receive(&ada(), data, RATE, 0).unwrap();
+        self.steps.receive(&ada(), data.into(), RATE, 0).unwrap();
     }
 
     fn send_next(&mut self, count: u64) {
@@ -36,7 +36,7 @@ impl Log {
     fn tick(&mut self, periods: u8) -> Vec<Step> {
         let ticks = self.steps.due_ticks(f32::from(periods) / 20.0, RATE);
         let due: Vec<_> = (0..ticks).flat_map(|_| self.steps.advance(RATE)).collect();
-        self.inputs.extend(due.iter().map(|(_, step)| step.input.clone()));
+        self.inputs.extend(due.iter().map(|(_, step)| step.input.value.clone()));
         due.into_iter().map(|(_, step)| step).collect()
     }
 
@@ -198,7 +198,7 @@ fn step_without_input_repeats_the_last_input_even_after_restore() {
 #[test]
 fn oversized_input_is_acknowledged_and_skipped() {
     let mut room = Log::default();
-    let mut refusal = |data| room.steps.receive(&ada(), data, RATE, 0).unwrap_err();
+    let mut refusal = |data: Value| room.steps.receive(&ada(), data.into(), RATE, 0).unwrap_err();
     assert!(refusal(json!({ "dx": 1 })).contains("[number, input"));
     assert!(refusal(json!([1, "x".repeat(255)])).contains("256 bytes"));
     room.send_next(1);

@@ -87,15 +87,27 @@ impl<'de> Deserialize<'de> for KeyOrder {
 }
 
 /// A JSON value that is written with the order of keys that it was read with.
-#[derive(Debug)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Ordered {
     pub(crate) value: Value,
     pub(crate) order: KeyOrder,
 }
 
+impl Ordered {
+    pub(crate) fn in_order(&self) -> InOrder<'_> {
+        self.order.apply(&self.value)
+    }
+}
+
+impl From<Value> for Ordered {
+    fn from(value: Value) -> Self {
+        Self { value, order: KeyOrder::Unknown }
+    }
+}
+
 impl Serialize for Ordered {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.order.apply(&self.value).serialize(serializer)
+        self.in_order().serialize(serializer)
     }
 }
 

@@ -153,7 +153,7 @@ impl RoomActor {
     /// Adds a player to the room, with its seat and its connection.
     fn add_player(&mut self, player_id: PlayerId, data: Value, entry: &SeatEntry) -> Player {
         let core = self.handle.core();
-        let player = core.new_player(player_id, entry.seat_id, data);
+        let player = core.new_player(player_id, entry.seat_id, entry.connection.arrival().order(data));
         core.insert(player.clone());
         if self.is_undone_join(entry) {
             player.set_counts(Counts::default());

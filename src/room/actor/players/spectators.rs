@@ -14,7 +14,7 @@ impl RoomActor {
     pub(super) async fn add_spectator(&mut self, join: PlayerJoin, admission: Value) {
         let PlayerJoin { player_id, data, entry } = join;
         let SeatEntry { seat_id, connection, respond, reply, .. } = entry;
-        let spectator = self.core().new_player(player_id.clone(), seat_id, data);
+        let spectator = self.core().new_player(player_id.clone(), seat_id, connection.arrival().order(data));
         spectator.connect(connection.clone(), String::new());
         if self.core().config.spectators > 0 {
             spectator.set_admission(Some(admission));
