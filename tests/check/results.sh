@@ -3,7 +3,7 @@
 # A file for each part that has yet to pass. It names the failed tests, or has the line `*` for the whole part.
 pending="$target/check/pending"
 mkdir -p "$pending" "$work/failures" || exit
-touch "$work/times"
+touch "$work"/{times,test_times}
 
 # Two runs would change each other's pending tests, and replace the binary that tests start.
 lock_target() {
@@ -58,6 +58,8 @@ run_part() {
 # report PART...: fails unless each of them has run and passed.
 report() {
   local part failures
+  printf '\n== The slowest tests, without those of cargo test\n'
+  sort -rn "$work/test_times" | awk 'NR <= 20 { printf "%5d s  %s: %s\n", $1, $2, $3 }'
   printf '\n== Times\n'
   sort -rn "$work/times"
   report_missing_tools

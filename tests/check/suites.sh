@@ -152,6 +152,11 @@ run_with_tools() {
 
 # run_tests SUITE TEST...: also checks their count, since a test can end the program early with status 0.
 run_tests() {
-  logged "$work/$1.log" timeout --foreground 60m "$(<"$work/programs/$1")" --include-ignored --exact "${@:2}" \
-    --test-threads "$(threads_of "$1")" && grep -q "^test result: ok. $(($# - 1)) passed" "$work/$1.log"
+  local status
+  # Rust's test programs print times only with an unstable option.
+  RUSTC_BOOTSTRAP=1 logged "$work/$1.log" timeout --foreground 60m "$(<"$work/programs/$1")" --include-ignored \
+    --exact "${@:2}" --test-threads "$(threads_of "$1")" -Zunstable-options --report-time
+  status=$?
+  sed -nE "s/^test (\S+) .* <([0-9]+)\.[0-9]+s>$/\2 $1 \1/p" "$work/$1.log" >>"$work/test_times"
+  [ "$status" = 0 ] && grep -q "^test result: ok. $(($# - 1)) passed" "$work/$1.log"
 }

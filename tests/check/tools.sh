@@ -45,11 +45,17 @@ may_be_missing() { [[ " $optional_tools " = *" $1 "* ]]; }
 
 # provide TOOL: makes it usable in this shell, or records that it is missing.
 provide() {
-  ! grep -qs "^- $1:" "$work/missing" && "provide_$1" && return
+  ! grep -qs "^- $1:" "$work/missing" && in_turn "$1" && return
   echo "$1 is missing: ${remedies[$1]}"
   echo "- $1: ${remedies[$1]}" >>"$work/missing"
   note_skip
   return 1
+}
+
+# in_turn TOOL: suites run side by side, and apt does one thing at a time. The cache has a lock for the release's build.
+in_turn() {
+  [ "$1" != release ] || { provide_release; return; }
+  { flock 6 && "provide_$1" 6>&-; } 6>"$work/tools.lock"
 }
 
 report_missing_tools() {
