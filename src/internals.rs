@@ -32,7 +32,7 @@ pub use crate::{
         endings::NewEndings,
         idempotency::KeyEntry,
         import::RoomImport,
-        internal::{AnyCommand, AnyOperation, InternalOperation, StoreQuota},
+        internal::{InternalOperation, StoreQuota},
         probation::Verdict,
         service_call::{BacklogSummary, CallChange, CallContent, CallPlaces, CallUpdate, ServiceCall, StoredCall},
         sleep_rules::SleepRule,

@@ -27,7 +27,7 @@ use crate::{
     bounds::{MEMORY_SERVER_TTL, TTL_CHECK_INTERVAL},
     clock::{Clock, millis},
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId, ServerRegistration, ServerStatus},
-    registry::{AnyCommand, AnyOperation, Change, InternalOperation, Operation, Registry, Rejection, Reply},
+    registry::{Change, Command, Operation, Registry, Rejection, Reply},
     util::{gather::Gather, task::spawn},
 };
 
@@ -154,11 +154,11 @@ impl Shared {
         self.options.clock.correct_stamp(stamp_ms, i128::from(self.now_ms()) - i128::from(stamp_ms))
     }
 
-    fn apply(&self, operation: AnyOperation) -> Reply {
+    fn apply(&self, operation: Operation) -> Reply {
         let time_ms = self.now_ms();
         let mut inner = self.inner.lock();
         let due = inner.registry.next_deadline();
-        let reply = inner.apply(&AnyCommand { time_ms, id: None, operation });
+        let reply = inner.apply(&Command { time_ms, id: None, operation });
         if inner.registry.next_deadline().is_some_and(|next| due.is_none_or(|due| next < due)) {
             self.sooner.notify_one();
         }
@@ -179,8 +179,8 @@ impl Shared {
         let mut inner = self.inner.lock();
         for server in inner.leases.ended(boot) {
             let reason = "no heartbeat within its time to live".to_owned();
-            let operation = AnyOperation::Public(Operation::ExpireServer { server, reason });
-            inner.apply(&AnyCommand { time_ms, id: None, operation });
+            let operation = Operation::ExpireServer { server, reason };
+            inner.apply(&Command { time_ms, id: None, operation });
         }
         inner.tick_if_due(time_ms);
         inner.watch(boot);
@@ -226,8 +226,8 @@ impl Shared {
 }
 
 impl Inner {
-    fn apply(&mut self, command: &AnyCommand) -> Reply {
-        let applied = command.apply_to(&mut self.registry);
+    fn apply(&mut self, command: &Command) -> Reply {
+        let applied = self.registry.apply(command);
         for change in applied.changes {
             match change {
                 Change::SnapshotSaved { room_id, bytes, .. } => drop(self.snapshots.insert(room_id, bytes)),
@@ -245,7 +245,7 @@ impl Inner {
 
     fn tick_if_due(&mut self, time_ms: u64) {
         while self.registry.next_deadline().is_some_and(|due| due <= time_ms) {
-            self.apply(&AnyCommand { time_ms, id: None, operation: AnyOperation::Public(Operation::Tick) });
+            self.apply(&Command { time_ms, id: None, operation: Operation::Tick });
         }
     }
 
@@ -331,12 +331,7 @@ impl RegistryBackend for MemoryAdapter {
 
     async fn propose(&self, operation: Operation) -> AdapterResult<Reply> {
         self.ready()?;
-        Ok(self.shared.apply(AnyOperation::Public(operation)))
-    }
-
-    async fn roomraft_propose_internal(&self, _: Sealed, operation: InternalOperation) -> AdapterResult<Reply> {
-        self.ready()?;
-        Ok(self.shared.apply(AnyOperation::Internal(operation)))
+        Ok(self.shared.apply(operation))
     }
 
     async fn look<T, F>(&self, _: Consistency, read: F) -> AdapterResult<T>

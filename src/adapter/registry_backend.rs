@@ -16,7 +16,7 @@ use crate::{
     clock::Clock,
     health::HealthProblem,
     model::{DistributedEvent, NodeId, RoomId, RoomRegistration, ServerEpoch, ServerId},
-    registry::{InternalOperation, Operation, Registry, Rejection, Reply},
+    registry::{Operation, Registry, Reply},
 };
 
 /// A backend that applies commands to a [`Registry`], in one order for all servers.
@@ -94,11 +94,6 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     }
     /// Applies an operation to the registry exactly once, and returns the reply.
     async fn propose(&self, operation: Operation) -> AdapterResult<Reply>;
-    /// Like [`propose`](Self::propose), for the operations that only the built-in backends support.
-    #[doc(hidden)]
-    async fn roomraft_propose_internal(&self, _: Sealed, _: InternalOperation) -> AdapterResult<Reply> {
-        Err(Rejection::Invalid("this needs the memory, Raft or Redis backend".to_owned()).into())
-    }
     /// Asks the other nodes for their wall-clock time.
     #[doc(hidden)]
     fn roomraft_read_other_clocks(&self, _: Sealed) -> Vec<ClockRequest<'_>> {

@@ -28,7 +28,7 @@ use crate::{
 const APPLY_WAIT: Duration = Duration::from_millis(50);
 
 async fn propose(backend: &impl RegistryBackend, operation: InternalOperation) -> AdapterResult<Reply> {
-    backend.roomraft_propose_internal(Sealed, operation).await
+    backend.propose(Operation::Internal(operation)).await
 }
 
 /// Returns the consistency with which a read sees the caller's own claim.

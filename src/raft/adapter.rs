@@ -32,7 +32,7 @@ use crate::{
     clock::Clock,
     health::HealthProblem,
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
-    registry::{AnyOperation, Format, InternalOperation, Operation, Registry, Rejection, Reply},
+    registry::{Format, Operation, Registry, Rejection, Reply},
     util::boxed::boxed,
 };
 
@@ -337,24 +337,6 @@ impl RaftAdapter {
     fn catch_up(&self) -> BoxFuture<'_, AdapterResult<()>> {
         Box::pin(async { self.calls()?.catch_up().await })
     }
-
-    async fn propose_any(&self, operation: AnyOperation) -> AdapterResult<Reply> {
-        let began = Instant::now();
-        let calls = self.calls()?;
-        let outcome = calls.propose(operation).await;
-        if let Ok(reply) = &outcome
-            && let Err(cause) = calls.node().gate().check_reply(reply)
-        {
-            let reason = timeout(self.options.call_max, calls.node().fatal()).await;
-            return Err(broken(&reason.unwrap_or_else(|_| cause.to_string())));
-        }
-        if matches!(outcome, Ok(Reply::Rejected(Rejection::StoreFull))) {
-            counter!("roomraft_store_refusals_total").increment(1);
-        } else if outcome.is_ok() {
-            histogram!("roomraft_commit_seconds").record(began.elapsed());
-        }
-        outcome
-    }
 }
 
 /// Waits for a leader, and briefly for the cluster to reach `format`. Fails if the node has a fatal error.
@@ -537,14 +519,21 @@ impl RegistryBackend for RaftAdapter {
             self.stopped().await
         },
         async fn propose(&self, operation: Operation) -> AdapterResult<Reply> {
-            self.propose_any(AnyOperation::Public(operation)).await
-        },
-        async fn roomraft_propose_internal(
-            &self,
-            _sealed: Sealed,
-            operation: InternalOperation,
-        ) -> AdapterResult<Reply> {
-            self.propose_any(AnyOperation::Internal(operation)).await
+            let began = Instant::now();
+            let calls = self.calls()?;
+            let outcome = calls.propose(operation).await;
+            if let Ok(reply) = &outcome
+                && let Err(cause) = calls.node().gate().check_reply(reply)
+            {
+                let reason = timeout(self.options.call_max, calls.node().fatal()).await;
+                return Err(broken(&reason.unwrap_or_else(|_| cause.to_string())));
+            }
+            if matches!(outcome, Ok(Reply::Rejected(Rejection::StoreFull))) {
+                counter!("roomraft_store_refusals_total").increment(1);
+            } else if outcome.is_ok() {
+                histogram!("roomraft_commit_seconds").record(began.elapsed());
+            }
+            outcome
         },
         async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
             match self.calls()?.heartbeat(server).await? {

@@ -11,16 +11,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     codec::{self, CodecError},
-    registry::{AnyCommand, AnyOperation, CommandId, Operation},
+    registry::{Command, CommandId, Operation},
 };
 
-/// Version byte of an encoded internal operation. Older releases reject it instead of misreading it.
+/// The log has an internal operation under this version byte, and without the variant around it.
 const INTERNAL: u8 = 8;
 
-fn decode_operation(bytes: &[u8]) -> Result<AnyOperation, CodecError> {
+fn decode_operation(bytes: &[u8]) -> Result<Operation, CodecError> {
     match codec::version_of(bytes) {
-        Some(INTERNAL) => codec::decode_version(INTERNAL, bytes).map(AnyOperation::Internal),
-        _ => codec::decode(bytes).map(AnyOperation::Public),
+        Some(INTERNAL) => codec::decode_version(INTERNAL, bytes).map(Operation::Internal),
+        _ => codec::decode(bytes),
     }
 }
 
@@ -37,17 +37,11 @@ impl Proposal {
     /// # Errors
     /// [`CodecError::Unencodable`] if it cannot be encoded.
     pub fn new(operation: &Operation) -> Result<Self, CodecError> {
-        Ok(Self { id: None, operation: codec::encode(operation)?.into() })
-    }
-
-    /// Like [`new`](Self::new), for an operation that may be internal.
-    pub(super) fn of_any(operation: &AnyOperation) -> Result<Self, CodecError> {
-        match operation {
-            AnyOperation::Public(operation) => Self::new(operation),
-            AnyOperation::Internal(operation) => {
-                Ok(Self { id: None, operation: codec::encode_version(INTERNAL, operation)?.into() })
-            }
-        }
+        let bytes = match operation {
+            Operation::Internal(operation) => codec::encode_version(INTERNAL, operation),
+            operation => codec::encode(operation),
+        };
+        Ok(Self { id: None, operation: bytes?.into() })
     }
 
     /// Sets the command id.
@@ -111,10 +105,10 @@ impl Batch {
     ///
     /// # Errors
     /// A [`CodecError`] if the bytes are damaged or this program does not know an operation.
-    pub fn commands(&self) -> Result<Vec<AnyCommand>, CodecError> {
+    pub fn commands(&self) -> Result<Vec<Command>, CodecError> {
         let command = |proposal: BorrowedProposal<'_>| {
             let operation = decode_operation(proposal.operation)?;
-            Ok(AnyCommand { time_ms: self.time_ms, id: proposal.id, operation })
+            Ok(Command { time_ms: self.time_ms, id: proposal.id, operation })
         };
         codec::decode::<Vec<BorrowedProposal<'_>>>(&self.proposals)?.into_iter().map(command).collect()
     }
@@ -146,8 +140,8 @@ mod tests {
             [Proposal::new(&gate).expect("plain data").by(id), Proposal::new(&Operation::Tick).expect("plain data")];
         let batch = Batch::new(&proposals).expect("plain data").at(9);
         let expected = [
-            AnyCommand { time_ms: 9, id: Some(id), operation: AnyOperation::Public(gate) },
-            AnyCommand { time_ms: 9, id: None, operation: AnyOperation::Public(Operation::Tick) },
+            Command { time_ms: 9, id: Some(id), operation: gate },
+            Command { time_ms: 9, id: None, operation: Operation::Tick },
         ];
         assert_eq!(batch.commands().expect("whole"), expected);
         for length in 0..batch.proposals.len() {
@@ -156,5 +150,13 @@ mod tests {
         }
         let unknown = Proposal::unknown();
         assert!(Batch::new([&unknown]).expect("plain data").commands().is_err());
+    }
+
+    #[test]
+    fn internal_operation_keeps_its_own_version_byte() {
+        let operation = Operation::Internal(crate::registry::InternalOperation::SetQuota(None));
+        let proposal = Proposal::new(&operation).expect("plain data");
+        assert_eq!(*proposal.operation, [8, 9, 0]);
+        assert_eq!(decode_operation(&proposal.operation).expect("whole"), operation);
     }
 }

@@ -60,7 +60,7 @@ fn commands(bytes: &[u8]) -> Option<Vec<u8>> {
     let commands = codec::decode::<Batch>(bytes).ok()?.commands().ok()?;
     let time_ms = commands.first()?.time_ms;
     let proposals = commands.iter().map(|command| {
-        let proposal = Proposal::of_any(&command.operation).ok()?;
+        let proposal = Proposal::new(&command.operation).ok()?;
         Some(match command.id {
             Some(id) => proposal.by(id),
             None => proposal,

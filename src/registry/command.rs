@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Format;
+use super::{Format, InternalOperation};
 use crate::model::{
     LockToken, NewRoom, NewServer, OrphanClaim, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomUpdate, SeatConfirmation,
     SeatRelease, SeatRequest, ServerEpoch, ServerUpdate,
@@ -181,4 +181,7 @@ pub enum Operation {
         /// A human-readable reason.
         reason: String,
     },
+    /// A change whose content is private to this crate, such as a request to a service. A backend orders and applies it
+    /// like any other. Needs [`Format::Eighth`].
+    Internal(InternalOperation),
 }

@@ -1,4 +1,4 @@
-//! Operations that are not part of the public [`Operation`], which cannot gain variants.
+//! The content of [`Operation::Internal`](super::Operation::Internal).
 
 use std::sync::Arc;
 
@@ -6,8 +6,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Applied, CallPlaces, CallUpdate, CarriedDetails, CommandId, Evidence, Format, KeyEntry, NewEndings, Operation,
-    Registry, Rejection, Reply, RoomImport, SleepRule, StoredCall,
+    CallPlaces, CallUpdate, CarriedDetails, Evidence, Format, KeyEntry, NewEndings, Registry, Rejection, Reply,
+    RoomImport, SleepRule, StoredCall,
     effects::{Effects, Outcome},
 };
 use crate::model::{NewRoom, RoomEpoch, RoomId, RoomType, ServerEpoch};
@@ -43,7 +43,7 @@ pub enum InternalOperation {
     CarryDetails(RoomEpoch, CarriedDetails),
     /// Disposes of a room that has no owner, with a reason.
     DisposeOwnerless(RoomEpoch, String),
-    /// Registers a room that only a join needs so far. See [`Operation::RegisterRoom`].
+    /// Registers a room that only a join needs so far. See `Operation::RegisterRoom`.
     RegisterUnusedRoom(ServerEpoch, Box<NewRoom>),
     /// Records the first use of a room that a join has created.
     SetRoomUsed(RoomEpoch),
@@ -51,7 +51,7 @@ pub enum InternalOperation {
     SetQuota(Option<StoreQuota>),
     /// Adds calls to the backlogs of their services.
     AddCalls(Vec<StoredCall>),
-    /// Removes a room like [`Operation::UnregisterRoom`], and adds the room's last calls.
+    /// Removes a room like `Operation::UnregisterRoom`, and adds the room's last calls.
     EndRoom(RoomEpoch, String, Vec<StoredCall>),
     /// Claims up to this many due calls of a service. Only in logs of data format 8.
     ClaimCalls(RoomId, u32),
@@ -67,38 +67,8 @@ pub enum InternalOperation {
     StoreEndings(NewEndings),
 }
 
-/// A public or an internal operation.
-#[derive(Debug, Clone, PartialEq)]
-pub enum AnyOperation {
-    /// An operation that every backend supports.
-    Public(Operation),
-    /// An operation that only the built-in backends support.
-    Internal(InternalOperation),
-}
-
-/// A [`Command`](super::Command) whose operation may be internal.
-#[derive(Debug, Clone, PartialEq)]
-pub struct AnyCommand {
-    /// Cluster time in milliseconds.
-    pub time_ms: u64,
-    /// The id for deduplication.
-    pub id: Option<CommandId>,
-    /// The operation to apply.
-    pub operation: AnyOperation,
-}
-
-impl AnyCommand {
-    /// Applies the command, like [`Registry::apply`].
-    pub fn apply_to(&self, registry: &mut Registry) -> Applied {
-        registry.apply_with(self.time_ms, self.id, &|registry, effects| match &self.operation {
-            AnyOperation::Public(operation) => registry.operate(effects, operation),
-            AnyOperation::Internal(operation) => registry.operate_internal(effects, operation),
-        })
-    }
-}
-
 impl Registry {
-    fn operate_internal(&mut self, effects: &mut Effects, operation: &InternalOperation) -> Outcome {
+    pub(super) fn operate_internal(&mut self, effects: &mut Effects, operation: &InternalOperation) -> Outcome {
         if self.format < Format::Eighth {
             return Err(Rejection::Invalid("this needs data format 8".to_owned()).into());
         }

@@ -109,14 +109,11 @@ pub(crate) use self::{
     expiry::UNCHOSEN_TTL_MS,
     idempotency::KeyEntry,
     import::RoomImport,
-    internal::{AnyCommand, AnyOperation, InternalOperation, StoreQuota},
+    internal::{InternalOperation, StoreQuota},
     probation::Verdict,
     service_call::{BacklogSummary, CallChange, CallContent, CallPlaces, CallUpdate, ServiceCall, StoredCall},
     sleep_rules::SleepRule,
 };
-
-/// Performs the operation of one command.
-type Operate<'a> = &'a dyn Fn(&mut Registry, &mut Effects) -> Outcome;
 
 /// The state that all servers share. Cheap to clone: a clone keeps its state while the original changes.
 #[derive(Debug, Clone, Default)]
@@ -164,29 +161,25 @@ impl Registry {
     /// Applies one command. Commands are counted from 1; a command's index is also the epoch or lock token that it
     /// grants.
     pub fn apply(&mut self, command: &Command) -> Applied {
-        self.apply_with(command.time_ms, command.id, &|registry, effects| registry.operate(effects, &command.operation))
-    }
-
-    fn apply_with(&mut self, time_ms: u64, id: Option<CommandId>, operate: Operate<'_>) -> Applied {
         self.last_index += 1;
         self.backlog.changed.clear();
         self.keys.changed.clear();
         self.endings.changed.clear();
-        self.now_ms = self.now_ms.max(time_ms);
+        self.now_ms = self.now_ms.max(command.time_ms);
         let mut effects = Effects::new(self.last_index, self.now_ms, self.format.steps_max());
         self.expire_due(&mut effects);
         self.continue_handovers(&mut effects);
         self.expire_sleeping_rooms(&mut effects);
         self.expire_ending_marks(&mut effects);
-        let reply = match id {
-            Some(id) => self.run_once(&mut effects, id, operate),
-            None => self.run(&mut effects, operate),
+        let reply = match command.id {
+            Some(id) => self.run_once(&mut effects, id, &command.operation),
+            None => self.run(&mut effects, &command.operation),
         };
         effects.finish(reply)
     }
 
-    fn run(&mut self, effects: &mut Effects, operate: Operate<'_>) -> Reply {
-        operate(self, effects).unwrap_or_else(Refusal::into_reply)
+    fn run(&mut self, effects: &mut Effects, operation: &Operation) -> Reply {
+        self.operate(effects, operation).unwrap_or_else(Refusal::into_reply)
     }
 
     fn operate(&mut self, effects: &mut Effects, operation: &Operation) -> Outcome {
@@ -231,6 +224,7 @@ impl Registry {
             Operation::ParkFailedRoom { room, reason } => self.park_failed_room(effects, room, reason),
             Operation::GiveUpRoom { room, reason } => self.give_up_room(effects, room, reason),
             Operation::RetryRoom(room_id) => self.clear_failure(effects, room_id),
+            Operation::Internal(operation) => self.operate_internal(effects, operation),
         }
     }
 }

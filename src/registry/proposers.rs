@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use super::{Change, CommandId, Operate, ProposerId, Registry, Rejection, Reply, effects::Effects};
+use super::{Change, CommandId, Operation, ProposerId, Registry, Rejection, Reply, effects::Effects};
 
 /// The cached replies for a node's current process.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ impl Registry {
     }
 
     /// Runs a command, or returns the cached reply if it has already run.
-    pub(super) fn run_once(&mut self, effects: &mut Effects, id: CommandId, operate: Operate<'_>) -> Reply {
+    pub(super) fn run_once(&mut self, effects: &mut Effects, id: CommandId, operation: &Operation) -> Reply {
         let CommandId { proposer: id, serial, settled_below } = id;
         if let Some(proposer) = self.proposers.get(&id.node) {
             if id.incarnation < proposer.incarnation {
@@ -43,7 +43,7 @@ impl Registry {
                 self.proposers.remove(&id.node);
             }
         }
-        let reply = self.run(effects, operate);
+        let reply = self.run(effects, operation);
         let proposer = Arc::make_mut(self.proposers.entry(id.node).or_default());
         proposer.incarnation = id.incarnation;
         proposer.outcomes.insert(serial, Arc::new(reply.clone()));

@@ -98,24 +98,21 @@ impl Registry {
 
 impl StoreQuota {
     /// Whether this quota would refuse an operation. An operation with another fault gets that rejection when applied.
-    pub(crate) fn refuses(self, registry: &Registry, operation: &super::AnyOperation) -> bool {
-        use super::{
-            AnyOperation::{Internal, Public},
-            InternalOperation, Operation,
-        };
+    pub(crate) fn refuses(self, registry: &Registry, operation: &super::Operation) -> bool {
+        use super::{InternalOperation, Operation};
         let refuses_room = |room: &crate::model::NewRoom| {
             self.admit_room(registry, &room.room_type).is_err()
                 && room.room_id.as_ref().is_none_or(|room_id| registry.room_record(room_id).is_none())
         };
         match operation {
-            Public(Operation::SaveSnapshot { room, version, bytes, .. }) => {
+            Operation::SaveSnapshot { room, version, bytes, .. } => {
                 let owned = registry.owned_room(room).ok().and_then(|number| registry.rooms.get(&number));
                 let older = owned.filter(|room| room.registration.snapshot_version < Some(*version));
                 older.is_some_and(|room| self.admit_save(registry, room, bytes.len()).is_err())
             }
-            Public(Operation::RegisterRoom { room, .. }) => refuses_room(room),
-            Internal(InternalOperation::RegisterUnusedRoom(_, room)) => refuses_room(room),
-            Internal(InternalOperation::ImportRoom { import, bytes, .. }) => {
+            Operation::RegisterRoom { room, .. } => refuses_room(room),
+            Operation::Internal(InternalOperation::RegisterUnusedRoom(_, room)) => refuses_room(room),
+            Operation::Internal(InternalOperation::ImportRoom { import, bytes, .. }) => {
                 self.admit_import(registry, import, bytes.len()).is_err()
             }
             _ => false,

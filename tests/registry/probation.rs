@@ -3,12 +3,11 @@
 use proptest::prelude::*;
 use roomraft::{
     internals::{
-        AnyCommand, AnyOperation,
         Evidence::{self, Aborted, Innocent, Running, Unknown},
         InternalOperation, Probation, RoomImport, Verdict,
     },
     model::{RoomClaim, RoomEpoch, RoomRegistration, RoomState, SeatTarget, ServerEpoch, ServerStatus, ServerUpdate},
-    registry::{Format, Operation, Registry, Reply},
+    registry::{Command, Format, Operation, Registry, Reply},
 };
 
 use crate::support::{World, new_room};
@@ -45,9 +44,8 @@ impl Case {
     }
 
     fn internal(&mut self, operation: InternalOperation) -> Reply {
-        let command =
-            AnyCommand { time_ms: self.world.time_ms, id: None, operation: AnyOperation::Internal(operation) };
-        command.apply_to(&mut self.world.registry).reply
+        let command = Command { time_ms: self.world.time_ms, id: None, operation: Operation::Internal(operation) };
+        self.world.registry.apply(&command).reply
     }
 
     fn die(&mut self, evidence: Evidence) {

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use roomraft::{
-    internals::{AnyCommand, AnyOperation, quota_usage},
+    internals::quota_usage,
     model::{
         Epoch, MigrationStage, RoomId, RoomQuery, RoomRegistration, RoomState, SeatState, SeatTarget, ServerId,
         ServerStatus,
     },
-    registry::{Applied, Operation, Record, RecordKind, Registry, Reply},
+    registry::{Command, Operation, Record, RecordKind, Registry, Reply},
 };
 
 use crate::{
@@ -17,24 +17,20 @@ use crate::{
     support::World,
 };
 
-fn next(registry: &mut Registry, command: &AnyCommand) -> Applied {
-    command.apply_to(registry)
-}
-
 /// Applies a sequence of commands. Before each command, calls `each` with the registry and the command.
-fn run(sequence: &Sequence, mut each: impl FnMut(&Registry, &AnyCommand)) -> Registry {
+fn run(sequence: &Sequence, mut each: impl FnMut(&Registry, &Command)) -> Registry {
     let mut registry = Registry::default();
     let mut time_ms = 1000;
     for operation in std::iter::once(Operation::RaiseFormat(sequence.format)).chain(three_servers()) {
-        let command = AnyCommand { time_ms, id: None, operation: AnyOperation::Public(operation) };
+        let command = Command { time_ms, id: None, operation };
         each(&registry, &command);
-        next(&mut registry, &command);
+        registry.apply(&command);
     }
     for step in &sequence.steps {
         time_ms += step.elapsed_ms;
         let command = step.command(&registry, time_ms);
         each(&registry, &command);
-        next(&mut registry, &command);
+        registry.apply(&command);
     }
     registry
 }
@@ -71,7 +67,7 @@ proptest! {
         let registry = run(&steps, |_, command| commands.push(command.clone()));
         let mut twin = Registry::default();
         for command in &commands {
-            next(&mut twin, command);
+            twin.apply(command);
         }
         prop_assert_eq!(image(&registry), image(&twin));
     }
@@ -115,15 +111,15 @@ proptest! {
     fn duplicate_command_changes_nothing(steps in steps(60)) {
         run(&steps, |registry, command| {
             let mut registry = registry.clone();
-            let first = next(&mut registry, command);
+            let first = registry.apply(command);
             if command.id.is_none() {
                 return;
             }
             // If the command has confirmed a sleep rule, the next command deletes the overdue rooms.
-            let operation = AnyOperation::Public(Operation::Tick);
-            next(&mut registry, &AnyCommand { id: None, operation, ..*command });
+            let operation = Operation::Tick;
+            registry.apply(&Command { id: None, operation, ..*command });
             let before = without_header(&registry);
-            let second = next(&mut registry, command);
+            let second = registry.apply(command);
             assert_eq!(second.reply, first.reply);
             assert!(second.changes.is_empty() && second.events.is_empty());
             assert_eq!(without_header(&registry), before);
@@ -134,11 +130,11 @@ proptest! {
     fn rejected_command_only_advances_time(steps in steps(60)) {
         run(&steps, |registry, command| {
             let operation = command.operation.clone();
-            let command = AnyCommand { id: None, operation, ..*command };
+            let command = Command { id: None, operation, ..*command };
             let (mut refused, mut ticked) = (registry.clone(), registry.clone());
-            let applied = next(&mut refused, &command);
+            let applied = refused.apply(&command);
             if matches!(applied.reply, Reply::Fenced { .. } | Reply::Rejected(_)) {
-                let tick = next(&mut ticked, &AnyCommand { operation: AnyOperation::Public(Operation::Tick), ..command });
+                let tick = ticked.apply(&Command { operation: Operation::Tick, ..command });
                 assert_eq!((applied.changes, applied.events), (tick.changes, tick.events));
                 assert_eq!(image(&refused), image(&ticked));
             }
@@ -170,7 +166,7 @@ proptest! {
         let mut store: BTreeMap<(RecordKind, Vec<u8>), Vec<u8>> = BTreeMap::new();
         run(&steps, |registry, command| {
             let mut registry = registry.clone();
-            let applied = next(&mut registry, command);
+            let applied = registry.apply(command);
             for (kind, key, value) in applied.changes.iter().filter_map(|change| registry.record(change)) {
                 match value {
                     Some(value) => store.insert((kind, key), value),

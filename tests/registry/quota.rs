@@ -1,9 +1,9 @@
 //! A full store refuses growth, and nothing else.
 
 use roomraft::{
-    internals::{AnyCommand, AnyOperation, InternalOperation, RoomImport, SleepRule, StoreQuota, quota_usage},
+    internals::{InternalOperation, RoomImport, SleepRule, StoreQuota, quota_usage},
     model::{NewRoom, RoomRegistration, RoomType, RoomTypeSpec, SeatTarget, ServerEpoch, ServerStatus, ServerUpdate},
-    registry::{Operation, Registry, Rejection, Reply},
+    registry::{Command, Operation, Registry, Rejection, Reply},
 };
 
 use crate::{
@@ -16,8 +16,8 @@ use crate::{
 const FULL: Reply = Reply::Rejected(Rejection::StoreFull);
 
 pub fn apply_internal(world: &mut World, operation: InternalOperation) -> Reply {
-    let command = AnyCommand { time_ms: world.time_ms, id: None, operation: AnyOperation::Internal(operation) };
-    command.apply_to(&mut world.registry).reply
+    let command = Command { time_ms: world.time_ms, id: None, operation: Operation::Internal(operation) };
+    world.registry.apply(&command).reply
 }
 
 pub fn set_quota(world: &mut World, bytes: u64) {

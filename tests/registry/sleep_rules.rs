@@ -2,11 +2,11 @@
 
 use roomraft::{
     internals::{
-        AnyCommand, AnyOperation, InternalOperation,
+        InternalOperation,
         SleepRule::{self, ExpireAfter, Keep, StayAwake},
     },
     model::{RoomState, ServerEpoch},
-    registry::{Format, Operation, Registry, Reply},
+    registry::{Command, Format, Operation, Registry, Reply},
 };
 
 use crate::{
@@ -17,9 +17,9 @@ use crate::{
 const YEAR_MS: u64 = 365 * 86_400_000;
 
 pub fn declare(world: &mut World, server: &ServerEpoch, rule: SleepRule) {
-    let operation = AnyOperation::Internal(InternalOperation::DeclareSleep(server.clone(), room_type(), rule));
-    let command = AnyCommand { time_ms: world.time_ms, id: None, operation };
-    assert_eq!(command.apply_to(&mut world.registry).reply, Reply::Done);
+    let operation = Operation::Internal(InternalOperation::DeclareSleep(server.clone(), room_type(), rule));
+    let command = Command { time_ms: world.time_ms, id: None, operation };
+    assert_eq!(world.registry.apply(&command).reply, Reply::Done);
     world.registry = Registry::restore(world.registry.records()).unwrap();
 }
 

@@ -3,15 +3,15 @@
 use proptest::prelude::*;
 use roomraft::{
     internals::{
-        AnyCommand, AnyOperation, CallChange, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence,
-        InternalOperation, KeyEntry, RoomImport, ServiceCall, SleepRule, StoreQuota, StoredCall,
+        CallChange, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, InternalOperation, KeyEntry,
+        RoomImport, ServiceCall, SleepRule, StoreQuota, StoredCall,
     },
     model::{
         Epoch, LockToken, Metadata, NewRoom, NewServer, NodeId, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomId,
         RoomOffer, RoomQuery, RoomState, RoomType, RoomTypeSpec, RoomUpdate, SeatConfirmation, SeatId, SeatRelease,
         SeatRequest, SeatTarget, ServerEpoch, ServerId, ServerStatus, ServerUpdate, TokenHash,
     },
-    registry::{CommandId, Format, Operation, ProposerId, Registry},
+    registry::{Command, CommandId, Format, Operation, ProposerId, Registry},
 };
 
 use crate::sleep::{to_sleep, to_sleep_with_timer};
@@ -126,23 +126,21 @@ pub fn room_type(pick: u8) -> RoomType {
 }
 
 impl Step {
-    pub fn command(&self, registry: &Registry, time_ms: u64) -> AnyCommand {
+    pub fn command(&self, registry: &Registry, time_ms: u64) -> Command {
         let id = self.id.map(|id| id.id(registry));
         let operation = match self.kind {
-            DETAILS => AnyOperation::Internal(self.details(registry)),
-            STORE_KEY => {
-                AnyOperation::Internal(store_key(self.picks[0] % 3, self.picks[1] > 127, self.picks[2].into()))
-            }
-            BACKLOG => AnyOperation::Internal(self.backlog()),
-            IMPORT => AnyOperation::Internal(self.import(registry)),
-            DECLARE_SLEEP => AnyOperation::Internal(self.declare_sleep(registry)),
+            DETAILS => Operation::Internal(self.details(registry)),
+            STORE_KEY => Operation::Internal(store_key(self.picks[0] % 3, self.picks[1] > 127, self.picks[2].into())),
+            BACKLOG => Operation::Internal(self.backlog()),
+            IMPORT => Operation::Internal(self.import(registry)),
+            DECLARE_SLEEP => Operation::Internal(self.declare_sleep(registry)),
             SET_QUOTA => {
                 let quota = StoreQuota { bytes: 50 * u64::from(self.picks[0]), is_stated: false };
-                AnyOperation::Internal(InternalOperation::SetQuota(Some(quota)))
+                Operation::Internal(InternalOperation::SetQuota(Some(quota)))
             }
-            _ => AnyOperation::Public(self.operation(registry)),
+            _ => self.operation(registry),
         };
-        AnyCommand { time_ms, id, operation }
+        Command { time_ms, id, operation }
     }
 
     fn backlog(&self) -> InternalOperation {

@@ -15,7 +15,7 @@ use super::proposer::Proposer;
 use crate::{
     adapter::{AdapterError, AdapterResult},
     raft::member::RaftNode,
-    registry::{AnyOperation, Operation},
+    registry::Operation,
     util::task::spawn,
 };
 
@@ -77,7 +77,7 @@ impl DiskWatch {
     /// Makes the other nodes flush. In an idle cluster, their disks would seem fast although they hang too.
     fn probe(&self) {
         let proposer = self.proposer.clone();
-        spawn(async move { proposer.propose(AnyOperation::Public(Operation::Tick), CHECK_EVERY * PROBE_CHECKS).await });
+        spawn(async move { proposer.propose(Operation::Tick, CHECK_EVERY * PROBE_CHECKS).await });
     }
 
     fn fail(&self) {

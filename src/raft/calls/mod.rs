@@ -63,7 +63,7 @@ use crate::{
     adapter::{AdapterError, AdapterResult, EventHub, StoreStatus},
     clock::Clock,
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
-    registry::{AnyOperation, Format, Operation, Registry, Rejection, Reply},
+    registry::{Format, Operation, Registry, Rejection, Reply},
     util::{
         gather::Gather,
         open_files::shortage,
@@ -262,7 +262,7 @@ impl RaftCalls {
     ///
     /// # Errors
     /// `Unavailable` if the operation reached no leader in time; `Timeout` if it may have reached one.
-    pub(in crate::raft) async fn propose(&self, operation: AnyOperation) -> AdapterResult<Reply> {
+    pub(in crate::raft) async fn propose(&self, operation: Operation) -> AdapterResult<Reply> {
         // Refuse here, or the refused bytes would fill the log. Check twice, since the local registry may be stale.
         if self.shared.meter.refuses(&operation) {
             Box::pin(self.catch_up()).await?;
@@ -270,7 +270,7 @@ impl RaftCalls {
                 return Ok(Reply::Rejected(Rejection::StoreFull));
             }
         }
-        if let AnyOperation::Public(Operation::SaveSnapshot { bytes, .. }) = &operation {
+        if let Operation::SaveSnapshot { bytes, .. } = &operation {
             let paced = Box::pin(timeout(self.shared.times.call_max, self.shared.meter.pace(bytes.len())));
             paced.await.map_err(|_| AdapterError::Unavailable("saves are slowed down: free disk space".to_owned()))?;
         }

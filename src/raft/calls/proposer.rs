@@ -32,9 +32,7 @@ use crate::{
         batch::{Batch, Proposal},
         peers::messages::ApplicationRefusal,
     },
-    registry::{
-        AnyOperation, CommandId, InternalOperation, Operation, ProposerId, Rejection, Reply, SNAPSHOT_BYTES_MAX,
-    },
+    registry::{CommandId, InternalOperation, Operation, ProposerId, Rejection, Reply, SNAPSHOT_BYTES_MAX},
     util::task::{boxed, spawn},
 };
 
@@ -91,14 +89,14 @@ impl Proposer {
     /// # Errors
     /// `Unavailable` if it reached no leader within `deadline`; `Timeout` if it may have reached one; `TooLarge` if it
     /// is too large to be replicated.
-    pub(in crate::raft) async fn propose(&self, operation: AnyOperation, deadline: Duration) -> AdapterResult<Reply> {
+    pub(in crate::raft) async fn propose(&self, operation: Operation, deadline: Duration) -> AdapterResult<Reply> {
         let proposal = encode(&operation)?;
         let (answer, answered) = oneshot::channel();
         let sent = Arc::new(AtomicBool::new(false));
         let is_snapshot = matches!(
             operation,
-            AnyOperation::Public(Operation::SaveSnapshot { .. })
-                | AnyOperation::Internal(
+            Operation::SaveSnapshot { .. }
+                | Operation::Internal(
                     InternalOperation::ImportRoom { .. }
                         | InternalOperation::AddCalls(_)
                         | InternalOperation::EndRoom(..)
@@ -239,9 +237,9 @@ impl Numbers {
     }
 }
 
-fn encode(operation: &AnyOperation) -> AdapterResult<Proposal> {
+fn encode(operation: &Operation) -> AdapterResult<Proposal> {
     let invalid = |error: CodecError| Rejection::Invalid(error.to_string());
-    let proposal = Proposal::of_any(operation).map_err(invalid)?;
+    let proposal = Proposal::new(operation).map_err(invalid)?;
     // A log entry that cannot be decoded would stop every node.
     proposal.check_readable().map_err(invalid)?;
     let bytes = proposal.operation_bytes();
@@ -304,7 +302,7 @@ mod tests {
 
     fn waiting() -> (Waiting, oneshot::Receiver<Reply>) {
         let (answer, answered) = oneshot::channel();
-        let proposal = encode(&AnyOperation::Public(Operation::Tick)).expect("plain data");
+        let proposal = encode(&Operation::Tick).expect("plain data");
         (Waiting { proposal, is_snapshot: false, answer, sent: Arc::default() }, answered)
     }
 
@@ -339,7 +337,7 @@ mod tests {
     #[test]
     fn oversized_command_is_rejected() {
         let key = "k".repeat(COMMAND_BYTES_MAX);
-        let error = encode(&AnyOperation::Public(Operation::AcquireLock { key, ttl_ms: 1 })).expect_err("too large");
+        let error = encode(&Operation::AcquireLock { key, ttl_ms: 1 }).expect_err("too large");
         assert!(matches!(error, AdapterError::TooLarge { limit: COMMAND_BYTES_MAX, .. }), "{error}");
         const { assert!(COMMAND_BYTES_MAX + FRAME_BYTES < crate::quic::FRAME_BYTES_MAX) };
     }

@@ -6,7 +6,7 @@
 use crate::{
     model::{DistributedEvent, EventKind, MigrationStage, RoomState, ServerId},
     raft::types::NodeNumber,
-    registry::{AnyCommand, AnyOperation, Change, InternalOperation, Operation, Registry},
+    registry::{Change, Command, InternalOperation, Operation, Registry},
 };
 
 /// The nodes that an entry concerns.
@@ -18,7 +18,7 @@ pub(in crate::raft) enum Audience {
 
 impl Audience {
     /// The audience as far as the commands tell. `registry` is the state before them.
-    pub(in crate::raft) fn of_commands(registry: &Registry, commands: &[AnyCommand]) -> Self {
+    pub(in crate::raft) fn of_commands(registry: &Registry, commands: &[Command]) -> Self {
         if !commands.iter().all(|command| is_routine(registry, &command.operation)) {
             return Self::Everyone;
         }
@@ -56,33 +56,30 @@ impl Audience {
     }
 }
 
-fn is_routine(registry: &Registry, operation: &AnyOperation) -> bool {
-    use AnyOperation::{Internal, Public};
+fn is_routine(registry: &Registry, operation: &Operation) -> bool {
     match operation {
         // This update ends a move, for which the former owner waits.
-        Public(Operation::UpdateRoom { room, .. }) => {
+        Operation::UpdateRoom { room, .. } => {
             let migration = registry.room(&room.room_id).and_then(|room| room.migration.as_ref());
             migration.is_none_or(|migration| migration.stage != MigrationStage::Claimed)
         }
         // A node creates a single or named room anew only if its own registry lacks it.
-        Public(Operation::UnregisterRoom { room, .. }) | Internal(InternalOperation::EndRoom(room, ..)) => {
+        Operation::UnregisterRoom { room, .. } | Operation::Internal(InternalOperation::EndRoom(room, ..)) => {
             registry.room(&room.room_id).is_none_or(|room| !room.room_type.kind().has_fixed_id())
         }
         // The crate's own locks are bans, which each gateway looks up in its own registry.
-        Public(
-            Operation::AcquireLock { key, .. } | Operation::ExtendLock { key, .. } | Operation::ReleaseLock { key, .. },
-        ) => !key.starts_with("roomraft:"),
-        Public(
-            Operation::Tick
-            | Operation::RegisterRoom { .. }
-            | Operation::ReserveSeat(_)
-            | Operation::ConfirmSeat(_)
-            | Operation::ReleaseSeats { .. }
-            | Operation::ClaimRoom(_)
-            | Operation::SaveSnapshot { .. }
-            | Operation::DeleteSnapshot(_),
-        )
-        | Internal(
+        Operation::AcquireLock { key, .. } | Operation::ExtendLock { key, .. } | Operation::ReleaseLock { key, .. } => {
+            !key.starts_with("roomraft:")
+        }
+        Operation::Tick
+        | Operation::RegisterRoom { .. }
+        | Operation::ReserveSeat(_)
+        | Operation::ConfirmSeat(_)
+        | Operation::ReleaseSeats { .. }
+        | Operation::ClaimRoom(_)
+        | Operation::SaveSnapshot { .. }
+        | Operation::DeleteSnapshot(_)
+        | Operation::Internal(
             InternalOperation::RegisterUnusedRoom(..)
             | InternalOperation::SetRoomUsed(_)
             | InternalOperation::AddCalls(_)

@@ -19,7 +19,7 @@ use crate::{
         peers::messages::{ApplicationRequest, ApplicationResponse},
         types::NodeNumber,
     },
-    registry::{AnyOperation, InternalOperation, StoreQuota},
+    registry::{InternalOperation, Operation, StoreQuota},
     util::task::join_all,
 };
 
@@ -100,7 +100,7 @@ impl QuotaKeeper {
     }
 
     async fn log(&self, quota: Option<StoreQuota>) -> Result<(), String> {
-        let proposal = Proposal::of_any(&AnyOperation::Internal(InternalOperation::SetQuota(quota)));
+        let proposal = Proposal::new(&Operation::Internal(InternalOperation::SetQuota(quota)));
         let batch = proposal.and_then(|proposal| Batch::new([&proposal])).map_err(|error| error.to_string())?;
         self.leader.propose(batch).await.map(drop).map_err(|refusal| refusal.to_string())
     }

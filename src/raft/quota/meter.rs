@@ -23,7 +23,7 @@ use crate::{
         config::RaftConfig,
         storage::{disk, state::shared_registry::SharedRegistry},
     },
-    registry::{AnyOperation, Registry, StoreLevel, StoreQuota},
+    registry::{Operation, Registry, StoreLevel, StoreQuota},
     util::threads,
 };
 
@@ -88,7 +88,7 @@ impl SpaceMeter {
     }
 
     /// Whether the quota refuses an operation, according to this node's copy of the registry.
-    pub(in crate::raft) fn refuses(&self, operation: &AnyOperation) -> bool {
+    pub(in crate::raft) fn refuses(&self, operation: &Operation) -> bool {
         self.registry.read(|registry| self.quota(registry).is_some_and(|quota| quota.refuses(registry, operation)))
     }
 

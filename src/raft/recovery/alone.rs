@@ -154,7 +154,7 @@ async fn end(storage: &Storage) -> Result<(NodeNumber, End), RecoveryError> {
                 EntryPayload::Normal(batch) => {
                     let commands = batch.commands().map_err(|error| read(io::Error::other(error)))?;
                     for command in &commands {
-                        command.apply_to(&mut registry);
+                        registry.apply(command);
                     }
                 }
             }

@@ -35,7 +35,7 @@ use crate::{
         learners::{Learners, audience::Audience},
         types::{Entry, EntryPayload, LogId, SnapshotMeta, StoredMembership, TypeConfig},
     },
-    registry::{AnyCommand, Applied, Registry, Reply},
+    registry::{Applied, Command, Registry, Reply},
     util::threads,
 };
 
@@ -91,10 +91,10 @@ impl StateMachine {
     }
 }
 
-fn apply_all(registry: &mut Registry, commands: &[AnyCommand]) -> EntryApplied {
+fn apply_all(registry: &mut Registry, commands: &[Command]) -> EntryApplied {
     let mut all = EntryApplied::default();
     for command in commands {
-        let Applied { reply, changes, events } = command.apply_to(registry);
+        let Applied { reply, changes, events } = registry.apply(command);
         all.replies.push(reply);
         all.changes.extend(changes);
         all.private.extend(registry.changed_private());

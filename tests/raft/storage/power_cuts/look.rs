@@ -76,7 +76,7 @@ async fn check_state(storage: &Storage, applied: Option<u64>) -> Vec<String> {
     let mut expected = Registry::default();
     for index in 0..applied.map_or(0, |last| last + 1) {
         if let EntryPayload::Normal(batch) = helpers::entry(index).payload {
-            batch.commands().expect("plain data").iter().for_each(|command| drop(command.apply_to(&mut expected)));
+            batch.commands().expect("plain data").iter().for_each(|command| drop(expected.apply(command)));
         }
     }
     assert_eq!(helpers::image(storage), expected.records().collect::<Vec<Record>>(), "{applied:?} applied");
