@@ -161,6 +161,10 @@ impl RegistryBackend for Handle {
         "mutex"
     }
 
+    fn is_durable(&self) -> bool {
+        false
+    }
+
     fn lease_terms(&self) -> Lease {
         LEASE
     }

@@ -19,10 +19,9 @@ pub use crate::redis::growth::raise::{MovedRooms, raise_shards};
 pub use crate::{
     adapter::{
         death_report::DeathReport,
-        import::import_room,
         internal::InternalRegistry,
         lost_room::{LostRoom, Recovery},
-        support::{BackendMember, Sealed, Support},
+        node::{BackendMember, BackendNode},
     },
     health::ProblemKind,
     model::encoding::sleep::Sleep,
@@ -39,7 +38,6 @@ pub use crate::{
     },
     room::shared::health_finding::HealthFinding,
     state::Tape,
-    util::key_order::KeyOrder,
     util::threads::do_everything_here,
 };
 use crate::{clock::Clock, model::RoomId, registry::Registry};
@@ -57,6 +55,21 @@ pub use crate::{
 /// Returns the internal calls of the backend behind any wrappers.
 pub fn internal_registry(adapter: &dyn crate::adapter::DistributedAdapter) -> Option<&dyn InternalRegistry> {
     adapter.internal()
+}
+
+/// Parks a new or an existing room with `snapshot`, as `roomraft import` does.
+pub async fn import_room(
+    adapter: &dyn crate::adapter::DistributedAdapter,
+    import: RoomImport,
+    snapshot: &crate::model::RoomSnapshot,
+) -> crate::adapter::AdapterResult<()> {
+    adapter.import_room(import, &crate::adapter::RawSnapshot::of(snapshot)?).await
+}
+
+/// Returns an adapter's running node.
+#[cfg(feature = "raft")]
+pub fn raft_node(adapter: &crate::raft::RaftAdapter) -> Option<RaftNode> {
+    adapter.running()
 }
 
 /// Returns the bytes that count against the quota.

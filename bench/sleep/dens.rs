@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bench_support::{child, joins::server};
 use futures_util::{StreamExt, future::join_all, stream};
-use roomraft::{clock::Clock, prelude::*};
+use roomraft::{clock::Clock, internals::internal_registry, prelude::*};
 
 /// Number of rooms handled in one batch.
 const AT_ONCE: usize = 64;
@@ -50,7 +50,7 @@ pub fn serve(role: &Value) {
     child::serve(|command| match command {
         "gateway" => json!(server.address().to_string()),
         "commands" => json!(0),
-        "asleep" => json!(runtime.block_on(adapter.sleeping_room_count()).ok()),
+        "asleep" => json!(runtime.block_on(internal_registry(&*adapter).expect("built in").sleeping_room_count()).ok()),
         "now" => json!(Clock::default().wall_ms()),
         "standing" => {
             let (status, epoch) = (raft.as_ref().and_then(|raft| raft.status()), server.manager().server_epoch());

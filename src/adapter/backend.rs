@@ -1,24 +1,24 @@
-//! What a server asks of its backend, with the fallback for each adapter that lacks it. `support` lists the gaps.
+//! What a server asks of its backend, with the fallback for an adapter without [`Extras`](super::Extras).
 //!
-//! Nothing is cached, since the data format rises while a server runs. A call that stands for a public one does not
-//! look behind a wrapper, which must see every room and snapshot: it may encrypt them.
+//! Nothing is cached, since the data format rises while a server runs.
 
 use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
 use tokio::time::timeout;
 
 use super::{
-    AdapterResult, ClaimDetails, Consistency, DistributedAdapter, EventFilter, EventStream, Freshness,
-    InternalRegistry, RawSnapshot, Recipient, Sealed, ServerList, ShardedRegistry, StoreStatus,
-    remote::own_events_filter, retry, wrapping::innermost,
+    AdapterError, AdapterResult, BackendNode, ClaimDetails, Consistency, DeathReport, DistributedAdapter, EventFilter,
+    EventStream, Freshness, InternalRegistry, RawSnapshot, Recipient, RemoteRegistry, ServerList, ShardedRegistry,
+    StoreStatus, retry,
 };
 use crate::{
     health::HealthProblem,
     model::{
-        Epoch, NewRoom, RoomEpoch, RoomId, RoomQuery, RoomRegistration, RoomState, RoomType, SavedLogins, SeatId,
-        SeatRelease, ServerEpoch, ServerId, ServerRegistration,
+        DistributedEvent, Epoch, NewRoom, OrphanClaim, PlayerId, RoomEpoch, RoomId, RoomQuery, RoomRegistration,
+        RoomState, RoomType, SavedLogins, SeatId, SeatRelease, SeatState, ServerEpoch, ServerId, ServerRegistration,
+        Sleep,
     },
-    registry::{Evidence, RoomDetails},
+    registry::{Evidence, Rejection, RoomDetails, RoomImport},
     util::gather::Gather,
 };
 
@@ -36,28 +36,45 @@ pub(crate) enum Creator {
 
 /// The parts that only some backends have.
 impl Backend {
-    /// The backend's internal calls; `None` for another crate's [`DistributedAdapter`].
+    /// The backend's internal calls; `None` for an adapter without extras.
     pub(crate) fn internal(&self) -> Option<&dyn InternalRegistry> {
-        innermost(self).unwrapped()
+        Some(self.extras()?.registry)
     }
 
-    /// The backend's internal calls; `None` if it has none, or while it refuses internal writes.
+    /// The backend's internal calls; `None` if it has none, or while it refuses internal operations.
     pub(crate) async fn writable(&self) -> AdapterResult<Option<&dyn InternalRegistry>> {
         let Some(registry) = self.internal() else { return Ok(None) };
-        Ok(registry.takes_writes().await?.then_some(registry))
+        match registry.check_writable().await {
+            Err(AdapterError::Rejected(_)) => Ok(None),
+            checked => checked.map(|()| Some(registry)),
+        }
     }
 
-    /// The calls for single shards; `None` for a backend without shards, and for a wrapper.
-    pub(crate) fn unwrapped_shards(&self) -> Option<&dyn ShardedRegistry> {
-        self.unwrapped()?.sharded()
+    pub(crate) async fn warn_of_missing_features(&self) {
+        let advice = match self.internal() {
+            None => {
+                "a `RegistryBackend` has them. A wrapper should pass on `DistributedAdapter::extras`, or it also loses \
+                 rooms that Redis would keep or recover"
+                    .to_owned()
+            }
+            Some(registry) => match registry.check_writable().await {
+                Err(AdapterError::Rejected(problem)) => problem.to_string(),
+                _ => return,
+            },
+        };
+        tracing::warn!(adapter = self.name(), "this adapter lacks features, such as idempotency keys: {advice}");
     }
 
-    pub(super) fn unwrapped(&self) -> Option<&dyn InternalRegistry> {
-        self.roomraft_internal_registry(Sealed)
+    pub(crate) fn backend_node(&self) -> Option<&dyn BackendNode> {
+        self.internal()?.backend_node()
     }
 
-    pub(super) fn shards(&self) -> Option<&dyn ShardedRegistry> {
+    pub(crate) fn shards(&self) -> Option<&dyn ShardedRegistry> {
         self.internal()?.sharded()
+    }
+
+    pub(crate) fn remote_registry(&self) -> Option<&dyn RemoteRegistry> {
+        self.internal()?.remote()
     }
 
     /// Whether even a local read is a request to another process.
@@ -66,16 +83,25 @@ impl Backend {
     }
 
     pub(crate) fn data_dir(&self) -> Option<&Path> {
-        self.internal()?.data_dir()
+        self.backend_node()?.data_dir()
     }
 
     pub(crate) fn store_status(&self) -> Option<StoreStatus> {
-        self.internal()?.store_status()
+        self.backend_node()?.store_status()
     }
 
     /// The lasting conditions that only this adapter sees.
     pub(crate) fn problems(&self) -> Vec<HealthProblem> {
-        self.internal().map(InternalRegistry::problems).unwrap_or_default()
+        self.backend_node().map(BackendNode::problems).unwrap_or_default()
+    }
+
+    /// The number of nodes, running or not; 0 if the backend has no list of them.
+    pub(crate) fn member_count(&self) -> usize {
+        self.backend_node().map_or(0, |node| node.members().len())
+    }
+
+    pub(crate) fn display_time_ms(&self, stamp_ms: u64) -> u64 {
+        self.internal().map_or(stamp_ms, |registry| registry.display_time_ms(stamp_ms))
     }
 
     /// The other servers, if they lose their majority when this node stops.
@@ -91,7 +117,7 @@ impl Backend {
     }
 
     pub(crate) fn snapshot_bytes_max(&self) -> Option<usize> {
-        Some(self.internal()?.snapshot_bytes_max())
+        Some(self.internal()?.codec().bytes_max)
     }
 }
 
@@ -99,18 +125,30 @@ impl Backend {
 impl Backend {
     /// Subscribes to the events that concern this server; others may arrive too.
     pub(crate) async fn own_events(&self) -> AdapterResult<EventStream> {
-        self.subscribe(if self.is_remote() { own_events_filter() } else { EventFilter::All }, None).await
+        let Some(remote) = self.remote_registry() else { return self.subscribe(EventFilter::All, None).await };
+        remote.own_events()
+    }
+
+    /// Publishes an event that only one server needs. Other servers may receive it too.
+    pub(crate) async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
+        let Some(registry) = self.internal() else { return self.publish(event).await };
+        registry.send_to_server(server_id, event).await
+    }
+
+    pub(crate) async fn report_death(&self, report: DeathReport) -> AdapterResult<()> {
+        let Some(node) = self.backend_node() else { return Ok(()) };
+        node.report_death(report).await
     }
 
     /// Whether this node gets others' writes in batches.
     pub(crate) fn is_batched(&self) -> bool {
-        self.internal().is_some_and(|registry| registry.batch_delay().is_some())
+        self.backend_node().and_then(BackendNode::batch_delay).is_some()
     }
 
     /// Fetches the batch that the leader may be holding back. For local reads whose result a caller acts on, or shows
     /// to somebody who has just written through another node. Unlike a linearizable read, it needs no quorum.
     pub(crate) async fn fetch_batch(&self) {
-        if let Some(delay) = self.internal().and_then(InternalRegistry::batch_delay) {
+        if let Some(delay) = self.backend_node().and_then(BackendNode::batch_delay) {
             // After that time the batch is sent anyway.
             let _ = timeout(
                 delay,
@@ -122,12 +160,12 @@ impl Backend {
 
     /// The longest known round trip to another server. Unlike `round_trips`, it starts no measurements.
     pub(crate) fn longest_round_trip(&self) -> Option<Duration> {
-        self.internal().map_or_else(|| self.round_trips().into_values().max(), InternalRegistry::longest_round_trip)
+        self.backend_node().map_or_else(|| self.round_trips().into_values().max(), BackendNode::longest_round_trip)
     }
 
     /// Lets the backend ask `recipient` whether it accepts a message, for as long as that exists.
     pub(crate) fn add_recipient(&self, recipient: &Arc<dyn Recipient>) {
-        if let Some(recipients) = self.internal().and_then(InternalRegistry::recipients) {
+        if let Some(recipients) = self.backend_node().and_then(BackendNode::recipients) {
             recipients.add(recipient);
         }
     }
@@ -167,7 +205,7 @@ impl Backend {
 
     /// How long a server may rely on events alone.
     pub(crate) fn comparison_interval(&self) -> Duration {
-        self.remote_registry().map_or(Duration::ZERO, super::RemoteRegistry::comparison_interval)
+        self.remote_registry().map_or(Duration::ZERO, RemoteRegistry::comparison_interval)
     }
 }
 
@@ -179,12 +217,39 @@ impl Backend {
         server: &ServerEpoch,
         room: NewRoom,
     ) -> AdapterResult<RoomRegistration> {
-        match self.unwrapped() {
-            Some(registry) if creator == Creator::Join && registry.takes_writes().await? => {
-                registry.register_unused_room(server, room).await
-            }
-            _ => self.register_room(server, room).await,
+        if creator == Creator::Join
+            && let Some(registry) = self.writable().await?
+        {
+            return registry.register_unused_room(server, room).await;
         }
+        self.register_room(server, room).await
+    }
+
+    pub(crate) async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool> {
+        let Some(registry) = self.internal() else { return Ok(false) };
+        registry.has_orphans_for(claim).await
+    }
+
+    pub(crate) async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
+        let unsupported = || Rejection::Invalid("rooms cannot sleep on this backend".to_owned());
+        self.internal().ok_or_else(unsupported)?.put_to_sleep(room, version, sleep).await
+    }
+
+    pub(crate) async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
+        let Some(registry) = self.internal() else { return Ok(Vec::new()) };
+        registry.claim_due_rooms(claim).await
+    }
+
+    pub(crate) async fn sleeping_room_count(&self) -> AdapterResult<u64> {
+        let Some(registry) = self.internal() else { return Ok(0) };
+        registry.sleeping_room_count().await
+    }
+
+    /// Lists a room's seats that are reserved for players who have not joined yet, by a local read.
+    pub(crate) async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
+        let Some(registry) = self.internal() else { return Ok(Vec::new()) };
+        let held = registry.seats(room_id).await?.into_iter().filter(|seat| seat.state == SeatState::Held);
+        Ok(held.map(|seat| (seat.player_id, seat.seat_id)).collect())
     }
 
     /// Lists rooms on online servers that match a query for open rooms, oldest first, by a local read. The list has at
@@ -196,7 +261,7 @@ impl Backend {
     ) -> AdapterResult<Vec<RoomRegistration>> {
         if let RoomQuery { room_type: Some(room_type), limit: None, offset: None, .. } = query
             && query.metadata.is_empty()
-            && let Some(registry) = self.unwrapped()
+            && let Some(registry) = self.internal()
         {
             groups.extend(query.server_id.clone().map(|server_id| vec![server_id]));
             let rooms = registry.oldest_open_rooms(room_type, &groups).await?;
@@ -252,22 +317,31 @@ impl Backend {
     }
 
     pub(crate) async fn park_crashing_room(&self, run: &RoomEpoch, reason: &str, pause_ms: u64) -> AdapterResult<()> {
-        let Some(registry) = self.internal() else { return self.give_up_room(run, reason).await };
+        let Some(registry) = self.writable().await? else { return self.give_up_room(run, reason).await };
         registry.park_crashing_room(run, reason, pause_ms).await
     }
 
     /// Loads a room's last snapshot, and its logins.
     pub(crate) async fn load_raw(&self, room_id: &RoomId) -> AdapterResult<Option<(RawSnapshot, SavedLogins)>> {
-        if let Some(registry) = self.unwrapped() {
-            return registry.load_encoded(room_id).await?.map(|bytes| RawSnapshot::decode(room_id, &bytes)).transpose();
+        if let Some(registry) = self.internal() {
+            return registry.load_json(room_id).await?.map(|bytes| RawSnapshot::decode(room_id, &bytes)).transpose();
         }
-        let loaded = self.load_with_logins(room_id).await?;
-        loaded.map(|(snapshot, logins)| Ok((RawSnapshot::of(&snapshot)?, logins))).transpose()
+        let loaded = self.load_snapshot(room_id).await?;
+        loaded.map(|snapshot| Ok((RawSnapshot::of(&snapshot)?, SavedLogins::default()))).transpose()
     }
 
-    /// Whether a save is certain to be refused for its size. A wrapper may compress it.
+    /// The size above which a snapshot is certain to be refused, if there is one.
+    pub(crate) fn plain_bytes_max(&self) -> Option<usize> {
+        self.internal()?.codec().plain_bytes_max()
+    }
+
     pub(crate) fn is_too_large(&self, snapshot: &RawSnapshot) -> bool {
-        self.unwrapped().is_some_and(|registry| snapshot.encoded_bytes() > registry.snapshot_bytes_max())
+        self.plain_bytes_max().is_some_and(|limit| snapshot.encoded_bytes() > limit)
+    }
+
+    pub(crate) async fn import_room(&self, import: RoomImport, snapshot: &RawSnapshot) -> AdapterResult<()> {
+        let unsupported = || Rejection::Invalid("an import needs a built-in backend or a `RegistryBackend`".to_owned());
+        self.internal().ok_or_else(unsupported)?.import_room(import, snapshot).await
     }
 
     pub(crate) async fn save_raw(
@@ -276,9 +350,9 @@ impl Backend {
         snapshot: &RawSnapshot,
         logins: &SavedLogins,
     ) -> AdapterResult<()> {
-        match self.unwrapped() {
+        match self.internal() {
             Some(registry) => registry.save_raw(epoch, snapshot, logins).await,
-            None => self.save_with_logins(epoch, &snapshot.parse()?, logins).await,
+            None => self.save_snapshot(epoch, &snapshot.parse()?).await,
         }
     }
 }
@@ -310,7 +384,7 @@ impl Backend {
         server: &ServerEpoch,
         all: &[SeatRelease],
     ) -> AdapterResult<Vec<SeatRelease>> {
-        match self.unwrapped_shards() {
+        match self.shards() {
             Some(shards) => shards.release_reachable(server, all).await,
             None => self.release_seats(server, all.to_vec()).await.map(|()| Vec::new()),
         }
@@ -318,7 +392,7 @@ impl Backend {
 
     /// Lists a server's rooms by a local read, and returns whether all shards have answered.
     pub(crate) async fn reachable_rooms(&self, server_id: &ServerId) -> AdapterResult<(Vec<RoomRegistration>, bool)> {
-        if let Some(shards) = self.unwrapped_shards() {
+        if let Some(shards) = self.shards() {
             return shards.reachable_rooms(server_id).await;
         }
         let query = RoomQuery { server_id: Some(server_id.clone()), ..RoomQuery::default() };
@@ -327,7 +401,7 @@ impl Backend {
 
     /// Counts a room's seats; `None` unless it has this epoch.
     pub(crate) async fn seat_count(&self, room: &RoomEpoch) -> AdapterResult<Option<u32>> {
-        if let Some(shards) = self.unwrapped_shards() {
+        if let Some(shards) = self.shards() {
             return shards.seat_count(room).await;
         }
         let record = self.room(&room.room_id, Consistency::Linearizable).await?;
@@ -336,8 +410,9 @@ impl Backend {
 
     /// The seats that have no deadline. Empty if the backend cannot lose a release.
     pub(crate) async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>> {
-        let Some(remote) = self.remote_registry() else { return Ok(Vec::new()) };
-        remote.joined_seats(room_id).await
+        let Some(registry) = self.internal().filter(|_| self.is_remote()) else { return Ok(Vec::new()) };
+        let seats = registry.seats(room_id).await?.into_iter();
+        Ok(seats.filter(|seat| seat.state == SeatState::Joined).map(|seat| seat.seat_id).collect())
     }
 
     /// Checks whether writes since the last check are lost, and reports that.

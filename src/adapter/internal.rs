@@ -1,18 +1,19 @@
 //! Backend calls that are not part of the public API. Other crates cannot reach them, so any release may change them.
 
-use std::{any::Any, collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use std::{any::Any, collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 
-use super::{AdapterResult, Consistency, RawSnapshot, Recipients, ShardedRegistry, StoreStatus};
+use super::{
+    AdapterResult, BackendNode, Consistency, DistributedAdapter, RawSnapshot, RemoteRegistry, ShardedRegistry,
+    SnapshotCodec,
+};
 use crate::{
-    clock::{Clock, ClockReading},
-    health::HealthProblem,
+    clock::Clock,
     model::{
-        Epoch, NewRoom, NodeId, PlayerId, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomType, SavedLogins,
-        Seat, SeatId, ServerEpoch, ServerId, ServerRegistration,
+        DistributedEvent, Epoch, NewRoom, NodeId, OrphanClaim, PlayerId, RoomEpoch, RoomFailure, RoomId,
+        RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch, ServerId, ServerRegistration, Sleep,
     },
     registry::{
         BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, NewEndings, RoomDetails,
@@ -20,26 +21,56 @@ use crate::{
     },
 };
 
-/// A request for another machine's time. Yields `None` if that machine does not answer.
-pub(crate) type ClockRequest<'a> = BoxFuture<'a, Option<ClockReading>>;
+/// A backend's private calls: see [`DistributedAdapter::extras`]. Other crates can only pass this on.
+#[derive(Clone, Copy)]
+pub struct Extras<'a> {
+    /// The adapter behind all wrappers. It overrides each method whose default calls it.
+    pub(crate) adapter: &'a dyn DistributedAdapter,
+    pub(crate) registry: &'a dyn InternalRegistry,
+}
+
+impl fmt::Debug for Extras<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Extras").field(&self.adapter.name()).finish()
+    }
+}
 
 /// A claimed room's failed attempts, which Raft's replies omit, and its private record.
 pub(crate) type ClaimDetails = (Option<RoomFailure>, RoomDetails);
 
 /// The internal calls of a backend.
-///
-/// Writes fail with `Rejected(Invalid)` unless the backend [takes them](Self::takes_writes).
 #[async_trait]
 pub trait InternalRegistry: Send + Sync {
-    /// Whether the backend accepts internal writes. Another crate's `RegistryBackend` does not.
-    async fn takes_writes(&self) -> AdapterResult<bool>;
+    /// Fails with `Rejected(Invalid)` while the backend refuses internal operations, by a local read.
+    async fn check_writable(&self) -> AdapterResult<()> {
+        Ok(())
+    }
+    /// The calls that need more than the registry, on Raft and Redis.
+    fn backend_node(&self) -> Option<&dyn BackendNode>;
+    /// The cheaper reads of a registry in another process.
+    fn remote(&self) -> Option<&dyn RemoteRegistry> {
+        None
+    }
+    /// Converts cluster time to wall-clock time.
+    fn display_time_ms(&self, stamp_ms: u64) -> u64 {
+        stamp_ms
+    }
+    /// Publishes an event that only one server needs. Other servers may receive it too.
+    async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()>;
+    /// Whether there are ownerless rooms that the claimant could claim, ignoring its capacity.
+    async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool>;
+    /// Parks a room until it is woken. Fails with `Rejected(Invalid)` if a seat is taken, or if the stored snapshot's
+    /// version differs from `version`.
+    async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()>;
+    /// Claims sleeping rooms whose timer is due. Call `claim_orphans` first: on Redis, it finds their shards.
+    async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>>;
+    /// Counts the sleeping rooms, by a local read.
+    async fn sleeping_room_count(&self) -> AdapterResult<u64>;
     /// Summarizes the rooms without an owner, by a local read. On Redis it fails whenever Redis refuses writes.
     async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>>;
 
     /// The clock that the backend shares with its server.
     fn backend_clock(&self) -> &Clock;
-    /// Reads the clocks that this server's clock is compared with.
-    fn read_other_clocks(&self) -> Vec<ClockRequest<'_>>;
     /// Why a server whose rooms sleep must not be the first to register here, and what to do about it.
     async fn objection_to_sleep(&self) -> AdapterResult<Option<String>> {
         Ok(None)
@@ -50,50 +81,24 @@ pub trait InternalRegistry: Send + Sync {
     async fn declare_sleep(&self, server: &ServerEpoch, room_type: &RoomType, rule: SleepRule) -> AdapterResult<()>;
     /// Whether the registry survives a crash of this process.
     fn outlives_process(&self) -> bool;
-    /// The backend's local data directory, if it has one.
-    fn data_dir(&self) -> Option<&Path>;
-    /// The state of the store in that directory.
-    fn store_status(&self) -> Option<StoreStatus> {
-        None
-    }
-    /// The lasting conditions that only this adapter sees, and what it waits for.
-    fn problems(&self) -> Vec<HealthProblem>;
     /// The id of this node.
     fn node(&self) -> NodeId;
-    /// How late this node's registry may be, if it gets others' writes in batches.
-    fn batch_delay(&self) -> Option<Duration> {
-        None
-    }
-    /// The longest known round trip to another server.
-    fn longest_round_trip(&self) -> Option<Duration> {
-        None
-    }
     /// The longest lease that the cluster may have granted, by a local read; zero if it keeps no such limit.
     async fn longest_lease(&self) -> AdapterResult<Duration> {
         Ok(Duration::ZERO)
     }
     /// The other servers, if they lose their majority when this node stops.
-    async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>>;
+    async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
+        Ok(Vec::new())
+    }
     /// The registered servers whose node this one has just failed to dial, with that address.
     async fn unreached_servers(&self) -> AdapterResult<Vec<(ServerEpoch, String)>> {
         Ok(Vec::new())
-    }
-    /// The number of nodes, running or not; 0 if the backend has no list of them.
-    fn member_count(&self) -> usize {
-        0
-    }
-    /// Whether so many nodes have stopped gracefully that no call can succeed.
-    fn has_majority_stopped(&self) -> bool {
-        false
     }
     /// Returns the backend as `Any`, for a downcast to the Raft adapter.
     fn as_any(&self) -> &dyn Any;
     /// The calls for faults of single shards, if the backend has shards.
     fn sharded(&self) -> Option<&dyn ShardedRegistry> {
-        None
-    }
-    /// The servers that this backend may ask whether they accept a message, if it ever does.
-    fn recipients(&self) -> Option<&Recipients> {
         None
     }
     /// Reads what the reply to a claim lacks; `None` if the room no longer has this epoch.
@@ -131,7 +136,7 @@ pub trait InternalRegistry: Send + Sync {
 
     /// Adds calls to the backlogs of their services. Repeating it is harmless until a call has finished.
     async fn add_calls(&self, calls: Vec<StoredCall>) -> AdapterResult<()>;
-    /// Removes a room like `unregister_room`, and adds the calls if the room was there to remove. Bypasses wrappers.
+    /// Removes a room like `unregister_room`, and adds the calls if the room was there to remove.
     async fn end_room(&self, room: &RoomEpoch, reason: &str, calls: Vec<StoredCall>) -> AdapterResult<()>;
     /// Claims calls of a service.
     async fn claim_calls(&self, service: &RoomId, places: CallPlaces) -> AdapterResult<Vec<StoredCall>>;
@@ -162,14 +167,14 @@ pub trait InternalRegistry: Send + Sync {
     /// Reads one such record, or the room's mark.
     async fn ending(&self, room_id: &RoomId, name: &str) -> AdapterResult<Option<Bytes>>;
 
-    /// Parks a new or an existing room with this snapshot. Only for `save_snapshot`: see `adapter::import`.
+    /// Parks a new or an existing room with this snapshot.
     async fn import_room(&self, import: RoomImport, snapshot: &RawSnapshot) -> AdapterResult<()>;
-    /// Saves a snapshot without parsing it. Works on every backend, but bypasses wrappers.
+    /// Saves a snapshot without parsing it.
     async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()>;
-    /// Loads a room's last snapshot as it is stored. Bypasses wrappers.
-    async fn load_encoded(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>>;
-    /// The size limit of an encoded snapshot.
-    fn snapshot_bytes_max(&self) -> usize;
+    /// Loads a room's last snapshot as JSON.
+    async fn load_json(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>>;
+    /// How snapshots are stored.
+    fn codec(&self) -> SnapshotCodec<'_>;
     /// Registers a room that only a join needs so far: see [`RoomDetails::is_unused`].
     async fn register_unused_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration>;
     /// Clears [`RoomDetails::is_unused`].

@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    AdapterError, AdapterResult, Consistency, EventHub, Lease, Sealed, Support,
+    AdapterError, AdapterResult, Consistency, EventHub, Lease, SnapshotTransform,
     leases::LeaseTable,
     registry_backend::{RegistryBackend, SnapshotTerms},
 };
@@ -43,6 +43,8 @@ pub struct MemoryOptions {
     pub ttl_check_interval: Duration,
     /// How large snapshots may be, and how long they are kept.
     pub snapshots: SnapshotTerms,
+    /// Encrypts or compresses snapshots; `None` by default.
+    pub snapshot_transform: Option<Arc<dyn SnapshotTransform>>,
     /// The source of time.
     pub clock: Clock,
 }
@@ -54,6 +56,7 @@ impl Default for MemoryOptions {
             enable_ttl_check: true,
             ttl_check_interval: Duration::from_secs(5),
             snapshots: SnapshotTerms::default(),
+            snapshot_transform: None,
             clock: Clock::system(),
         }
     }
@@ -275,8 +278,8 @@ impl RegistryBackend for MemoryAdapter {
         "memory"
     }
 
-    fn roomraft_backend_support(&self, _: Sealed) -> Support {
-        Support::BuiltIn
+    fn is_durable(&self) -> bool {
+        false
     }
 
     fn lease_terms(&self) -> Lease {
@@ -286,6 +289,10 @@ impl RegistryBackend for MemoryAdapter {
 
     fn snapshot_terms(&self) -> SnapshotTerms {
         self.shared.options.snapshots
+    }
+
+    fn snapshot_transform(&self) -> Option<&dyn SnapshotTransform> {
+        self.shared.options.snapshot_transform.as_deref()
     }
 
     fn clock(&self) -> &Clock {

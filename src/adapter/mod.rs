@@ -1,10 +1,8 @@
 //! The interface to a backend: one trait, several implementations.
 //!
 //! [`DistributedAdapter`] states what a backend does; the contract suite (module and
-//! feature `contract`) tests every implementation. Rooms, gateway and operations reach a backend only through the trait.
-//! Only Redis gets special treatment: its registry is in another process, so callers read less and repair lost writes.
-//!
-//! To wrap an adapter, see [`DistributedAdapter::forward_defaults_to`].
+//! feature `contract`) tests every implementation. Sleep, the backlog of services and other features need the further
+//! calls behind its [`Extras`], which the built-in adapters and every [`RegistryBackend`] have.
 //!
 #![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
@@ -14,11 +12,11 @@ pub(crate) mod death_report;
 mod error;
 mod event_ring;
 mod events;
-pub(crate) mod import;
 pub(crate) mod internal;
 mod leases;
 pub(crate) mod lost_room;
 mod memory;
+pub(crate) mod node;
 mod outcome;
 mod raw_snapshot;
 mod recipients;
@@ -29,8 +27,7 @@ mod remote;
 mod retry;
 mod sharded;
 mod store_status;
-pub(crate) mod support;
-mod wrapping;
+mod transform;
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -43,34 +40,26 @@ pub(crate) use death_report::{DeathReport, REPORT_LIFETIME, WITNESSED, WITNESSES
 pub use error::AdapterError;
 pub use event_ring::EVENT_BYTES_KEPT;
 pub use events::{EVENTS_KEPT, EventFilter, EventHub, EventItem, EventStream};
-pub(crate) use import::import_room;
-pub(crate) use internal::ClaimDetails;
-pub(crate) use internal::ClockRequest;
-pub(crate) use internal::InternalRegistry;
+pub use internal::Extras;
+pub(crate) use internal::{ClaimDetails, InternalRegistry};
 pub(crate) use leases::LeaseTable;
-pub(crate) use lost_room::{LeaseGap, RunOrigin};
-pub(crate) use lost_room::{LostRoom, Recovery};
+pub(crate) use lost_room::{LeaseGap, LostRoom, Recovery, RunOrigin};
 pub use memory::{MemoryAdapter, MemoryOptions};
-pub(crate) use raw_snapshot::{
-    RawSnapshot, SnapshotContent, decode_snapshot, decode_with_logins, decode_with_order, encode_snapshot,
-};
+pub(crate) use node::{BackendMember, BackendNode, ClockRequest};
+pub(crate) use raw_snapshot::{RawSnapshot, SnapshotContent, decode_snapshot, decode_with_order};
 pub(crate) use recipients::{Recipient, Recipients, owner_of};
 pub use registry_backend::{RegistryBackend, SnapshotTerms};
-pub(crate) use remote::{
-    CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList, own_events_filter,
-};
+pub(crate) use remote::{CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList};
 pub(crate) use retry::{Pauses, Retryable, retry, retry_for};
 pub(crate) use sharded::ShardedRegistry;
 pub(crate) use store_status::StoreStatus;
-pub(crate) use support::{BackendMember, Sealed, Support, log_missing_features};
-use wrapping::{PendingSave, innermost, with_recipient};
-pub(crate) use wrapping::{SaveArguments, save_arguments, take_recipient};
+pub(crate) use transform::SnapshotCodec;
+pub use transform::SnapshotTransform;
 
 use crate::model::{
     DistributedEvent, Epoch, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId, Revision, RoomClaim, RoomEpoch,
-    RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomUpdate, SavedLogins,
-    SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, ServerEpoch, ServerId, ServerRegistration,
-    ServerUpdate, Sleep,
+    RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomUpdate, SeatConfirmation,
+    SeatGrant, SeatRelease, SeatRequest, ServerEpoch, ServerId, ServerRegistration, ServerUpdate,
 };
 use crate::registry::{ATTEMPTS_MAX, Rejection};
 
@@ -142,94 +131,17 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     fn is_connected(&self) -> bool;
     /// The name of the backend: `memory`, `raft` or `redis`.
     fn name(&self) -> &'static str;
-    /// The adapter that this one wraps; `None` by default.
+    /// The library's own calls to the backend, which some [features](crate::adapter#what-an-adapter-lacks) need.
     ///
-    /// A wrapper should return `Some(&self.inner)`. The trait's default methods then forward to the inner adapter,
-    /// which preserves room sleep, saved logins, fast failover and the backend's other features. Snapshots and events
-    /// still go through the wrapper's own methods. The [guide](crate::adapter#wrapping-an-adapter) lists the
-    /// rules.
-    fn forward_defaults_to(&self) -> Option<&dyn DistributedAdapter> {
-        None
-    }
+    /// Return `None` if this adapter applies the rules itself, or changes anything that it passes on to another one. A
+    /// [wrapper](crate::adapter#wrapping-an-adapter) that only watches returns `self.inner.extras()`. **Snapshots then
+    /// bypass it:** to encrypt them, set a [`SnapshotTransform`].
+    fn extras(&self) -> Option<Extras<'_>>;
     /// Round-trip times from this server to the others, by server id, as far as the backend knows them.
     /// Raft measures them on its connections; a learner knows all of them a few seconds after the first call. Empty by
     /// default.
     fn round_trips(&self) -> BTreeMap<String, Duration> {
-        self.forward_defaults_to().map(DistributedAdapter::round_trips).unwrap_or_default()
-    }
-    /// Returns whether this adapter is built in or custom, ignoring any adapter that it wraps. The `roomraft_` prefix
-    /// avoids clashes with users' methods.
-    #[doc(hidden)]
-    fn roomraft_adapter_support(&self, _: Sealed) -> Support {
-        Support::CustomAdapter
-    }
-    /// Returns the calls that are not part of the public API, ignoring any adapter that this one wraps.
-    #[doc(hidden)]
-    fn roomraft_internal_registry(&self, _: Sealed) -> Option<&dyn InternalRegistry> {
-        None
-    }
-    /// Converts cluster time to wall-clock time, for display. This method may change with any release.
-    #[doc(hidden)]
-    fn display_time_ms(&self, stamp_ms: u64) -> u64 {
-        self.forward_defaults_to().map_or(stamp_ms, |inner| inner.display_time_ms(stamp_ms))
-    }
-    /// Returns `Some` if the registry is in another process, as on Redis.
-    #[doc(hidden)]
-    fn remote_registry(&self) -> Option<&dyn RemoteRegistry> {
-        self.forward_defaults_to()?.remote_registry()
-    }
-
-    /// Submits a witness's report that a server's process has ended.
-    #[doc(hidden)]
-    async fn report_death(&self, report: DeathReport) -> AdapterResult<()> {
-        let Some(inner) = self.forward_defaults_to() else { return Ok(()) };
-        inner.report_death(report).await
-    }
-
-    /// Publishes an event that only one server needs. Other servers may receive it too.
-    #[doc(hidden)]
-    async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
-        let Some(inner) = self.forward_defaults_to() else { return self.publish(event).await };
-        with_recipient(innermost(inner), event.kind.clone(), server_id.clone(), self.publish(event)).await
-    }
-
-    /// Lists a room's seats that are reserved for players who have not joined yet. The result may be out of date.
-    #[doc(hidden)]
-    async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
-        let Some(inner) = self.forward_defaults_to() else { return Ok(Vec::new()) };
-        inner.held_seats(room_id).await
-    }
-
-    /// Whether there are ownerless rooms that the claimant could claim, ignoring its capacity.
-    #[doc(hidden)]
-    async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool> {
-        let Some(inner) = self.forward_defaults_to() else { return Ok(false) };
-        inner.has_orphans_for(claim).await
-    }
-
-    /// Parks a room until it is woken. Fails with `Rejected(Invalid)` if a seat is taken, or if the stored snapshot's
-    /// version differs from `version`.
-    #[doc(hidden)]
-    async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
-        let Some(inner) = self.forward_defaults_to() else {
-            return Err(Rejection::Invalid("rooms cannot sleep on this backend".to_owned()).into());
-        };
-        inner.put_to_sleep(room, version, sleep).await
-    }
-
-    /// Claims sleeping rooms whose timer is due. Call [`claim_orphans`](Self::claim_orphans) first. On Redis,
-    /// `claim_orphans` finds the shards that have a due timer.
-    #[doc(hidden)]
-    async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
-        let Some(inner) = self.forward_defaults_to() else { return Ok(Vec::new()) };
-        inner.claim_due_rooms(claim).await
-    }
-
-    /// Counts the sleeping rooms, by a local read.
-    #[doc(hidden)]
-    async fn sleeping_room_count(&self) -> AdapterResult<u64> {
-        let Some(inner) = self.forward_defaults_to() else { return Ok(0) };
-        inner.sleeping_room_count().await
+        self.extras().map(|extras| extras.adapter.round_trips()).unwrap_or_default()
     }
 
     /// Registers a server as online, with a new lease. If the id was registered already, the rooms of the older epoch
@@ -260,8 +172,8 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     /// [`retry_room`](Self::retry_room) is called. Fails with `Rejected(SnapshotMissing)` if the room has no snapshot.
     /// The built-in backends also [retry](crate::room#rooms-that-fail) after a pause. Idempotent.
     async fn park_failed_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
-        if let Some(inner) = self.forward_defaults_to() {
-            return inner.park_failed_room(room, reason).await;
+        if let Some(extras) = self.extras() {
+            return extras.adapter.park_failed_room(room, reason).await;
         }
         tracing::debug!(room = %room.room_id, reason, "this backend keeps no reason with a parked room");
         self.update_room(room, RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() }).await
@@ -270,15 +182,15 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     /// the room, unless [`retry_room`](Self::retry_room) is called. In other respects this behaves like
     /// [`park_failed_room`](Self::park_failed_room).
     async fn give_up_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
-        if let Some(inner) = self.forward_defaults_to() {
-            return inner.give_up_room(room, reason).await;
+        if let Some(extras) = self.extras() {
+            return extras.adapter.give_up_room(room, reason).await;
         }
         self.park_failed_room(room, reason).await
     }
     /// Lets every server try again to restore a room that failed. Idempotent.
     async fn retry_room(&self, room_id: &RoomId) -> AdapterResult<()> {
-        if let Some(inner) = self.forward_defaults_to() {
-            return inner.retry_room(room_id).await;
+        if let Some(extras) = self.extras() {
+            return extras.adapter.retry_room(room_id).await;
         }
         self.room(room_id, Consistency::Linearizable)
             .await?
@@ -294,8 +206,8 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     /// Counts all rooms and players, and those of one server, by a local read. Used for metrics. The default reads all
     /// rooms; a backend that keeps counters should override it.
     async fn totals(&self, server_id: &ServerId) -> AdapterResult<Totals> {
-        if let Some(inner) = self.forward_defaults_to() {
-            return inner.totals(server_id).await;
+        if let Some(extras) = self.extras() {
+            return extras.adapter.totals(server_id).await;
         }
         let rooms = self.rooms(&RoomQuery::default(), Consistency::Local).await?;
         let mut totals = Totals::default();
@@ -349,31 +261,6 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()>;
     /// The last saved snapshot of a room.
     async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>>;
-    /// Saves a snapshot together with its players' logins. Logins that would exceed the size limit are omitted.
-    #[doc(hidden)]
-    async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
-        let backend = self.forward_defaults_to().map(innermost);
-        let _pending = backend
-            .and_then(|backend| PendingSave::new(backend, epoch, snapshot, SaveArguments::Logins(logins.clone())));
-        self.save_snapshot(epoch, snapshot).await
-    }
-    /// Loads the last saved snapshot of a room, and its logins.
-    #[doc(hidden)]
-    async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
-        let Some(snapshot) = self.load_snapshot(room_id).await? else { return Ok(None) };
-        // Load the logins with a second read that bypasses the wrappers. Logins are keyed by seat, so they remain valid
-        // even if a newer snapshot was saved between the two reads.
-        let stored = match self.forward_defaults_to().map(innermost) {
-            Some(backend) if !snapshot.players.is_empty() => backend.load_with_logins(room_id).await?,
-            _ => None,
-        };
-        Ok(Some((snapshot, stored.map(|(_, logins)| logins).unwrap_or_default())))
-    }
-    /// Not called by this crate; kept for source compatibility.
-    #[doc(hidden)]
-    async fn load_woken(&self, record: &RoomRegistration) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
-        self.load_with_logins(&record.room_id).await
-    }
     /// Deletes a room's snapshot. Idempotent.
     async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()>;
 

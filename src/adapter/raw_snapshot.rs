@@ -1,6 +1,6 @@
 //! Snapshots whose state stays JSON text between a room and its backend.
 //!
-//! Only wrappers and other crates' adapters get a [`RoomSnapshot`], because they may read or change its state.
+//! Only adapters without [`Extras`](super::Extras) get a [`RoomSnapshot`].
 
 use std::{fmt::Display, sync::Arc, time::Duration};
 
@@ -109,15 +109,10 @@ impl RawSnapshot {
     /// # Errors
     /// [`AdapterError::TooLarge`] above `bytes_max`; [`Rejection::Invalid`] if decoding the JSON would fail.
     pub(crate) fn encode(&self, logins: &SavedLogins, bytes_max: usize) -> AdapterResult<Bytes> {
-        let room_id = &self.room_id;
         let state = &self.content.state;
         let (head, tail) = self.around_state();
         let bytes = head.len() + state.len() + tail.len() + "}".len();
-        let uncounted = self.content.uncounted_bytes();
-        if bytes - uncounted > bytes_max {
-            let what = format!("the snapshot of room {room_id}");
-            return Err(AdapterError::TooLarge { what, bytes: bytes - uncounted, limit: bytes_max });
-        }
+        let uncounted = self.check_size(bytes, bytes_max)?;
         let field = r#","logins":"#;
         let space = bytes_max.saturating_add(uncounted).min(SNAPSHOT_BYTES_MAX).saturating_sub(bytes + field.len());
         let logins = logins.clone().within(space);
@@ -125,6 +120,20 @@ impl RawSnapshot {
         let encoded = Bytes::from([head.as_str(), state, &tail, &logins, "}"].concat());
         check_readable(&encoded[..bytes]).map_err(unsavable)?;
         Ok(encoded)
+    }
+
+    /// Fails if an encoding of this snapshot with so many `bytes` is too large. Returns how many of them do not count.
+    pub(super) fn check_size(&self, bytes: usize, limit: usize) -> AdapterResult<usize> {
+        let uncounted = self.content.uncounted_bytes();
+        let bytes = bytes.saturating_sub(uncounted);
+        if bytes > limit {
+            return Err(AdapterError::TooLarge {
+                what: format!("the snapshot of room {}", self.room_id),
+                bytes,
+                limit,
+            });
+        }
+        Ok(uncounted)
     }
 
     /// The JSON of a [`RoomSnapshot`], even if no backend would accept it.
@@ -152,7 +161,7 @@ impl RawSnapshot {
 
     /// Splits an encoded snapshot. Only the restore validates its state. Unreadable logins count as unknown.
     pub(crate) fn decode(room_id: &RoomId, bytes: &[u8]) -> AdapterResult<(Self, SavedLogins)> {
-        let damaged = |error: &dyn Display| AdapterError::Damaged(format!("the snapshot of room {room_id}: {error}"));
+        let damaged = |error: &dyn Display| damaged(room_id, bytes, error);
         let (cut, rest) = cut_after(str::from_utf8(bytes).map_err(|error| damaged(&error))?, r#","state":"#);
         let Stored { room_id, room_type, state, players, was_joined, version, timestamp, logins } =
             serde_json::from_str(&rest).map_err(|error| damaged(&error))?;
@@ -167,30 +176,8 @@ fn text(value: &impl Serialize) -> AdapterResult<String> {
     serde_json::to_string(value).map_err(unsavable)
 }
 
-fn unsavable(problem: impl Display) -> AdapterError {
+pub(super) fn unsavable(problem: impl Display) -> AdapterError {
     Rejection::Invalid(format!("the room's state cannot be saved: {problem}")).into()
-}
-
-/// Encodes a snapshot as JSON: see [`RawSnapshot::encode`].
-pub(crate) fn encode_snapshot(snapshot: &RoomSnapshot, logins: &SavedLogins, bytes_max: usize) -> AdapterResult<Bytes> {
-    RawSnapshot::of(snapshot)?.encode(logins, bytes_max)
-}
-
-/// Decodes a snapshot, if there is one, and its logins.
-pub(crate) fn decode_with_logins(
-    room_id: &RoomId,
-    bytes: Option<&[u8]>,
-) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
-    bytes.map(|bytes| Ok((decode_snapshot(room_id, bytes)?, decode_logins(bytes)))).transpose()
-}
-
-/// Decodes the logins of a snapshot; empty if they are missing or unreadable.
-fn decode_logins(bytes: &[u8]) -> SavedLogins {
-    #[derive(Deserialize)]
-    struct Encoded {
-        logins: SavedLogins,
-    }
-    serde_json::from_slice::<Encoded>(bytes).map(|encoded| encoded.logins).unwrap_or_default()
 }
 
 /// Like [`decode_snapshot`], with the order of the keys in the state.
@@ -203,6 +190,11 @@ pub(crate) fn decode_with_order(room_id: &RoomId, bytes: &[u8]) -> AdapterResult
 /// # Errors
 /// [`AdapterError::Damaged`] if the bytes are not a snapshot.
 pub(crate) fn decode_snapshot(room_id: &RoomId, bytes: &[u8]) -> AdapterResult<RoomSnapshot> {
-    serde_json::from_slice(bytes)
-        .map_err(|error| AdapterError::Damaged(format!("the snapshot of room {room_id}: {error}")))
+    serde_json::from_slice(bytes).map_err(|error| damaged(room_id, bytes, &error))
+}
+
+fn damaged(room_id: &RoomId, bytes: &[u8], error: &dyn Display) -> AdapterError {
+    let advice =
+        if bytes.starts_with(b"{") { "" } else { "; if a `SnapshotTransform` has encoded it, reading needs it too" };
+    AdapterError::Damaged(format!("the snapshot of room {room_id}: {error}{advice}"))
 }

@@ -3,34 +3,27 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
-use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventStream, HeldLock,
-    InternalRegistry, Lease, RawSnapshot, RegistryBackend, SaveArguments, Sealed, Support, Totals, outcome, owner_of,
-    raw_snapshot::{decode_snapshot, decode_with_logins},
-    save_arguments, take_recipient,
+    AdapterError, AdapterResult, Consistency, DistributedAdapter, EventFilter, EventStream, Extras, HeldLock,
+    InternalRegistry, Lease, RawSnapshot, RegistryBackend, Totals, decode_snapshot, outcome, owner_of,
 };
 use crate::{
     clock::millis,
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
         Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomType,
-        RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatState, ServerEpoch,
-        ServerId, ServerRegistration, ServerStatus, ServerUpdate, Sleep,
+        RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatRelease, SeatRequest, SeatState, ServerEpoch,
+        ServerId, ServerRegistration, ServerStatus, ServerUpdate,
     },
     registry::{Operation, Registry, Rejection},
-    util::{task::join_all, test_mode::NodeRng},
 };
 
 /// How long `register_server` waits for the registry to take all rooms away from the server's previous registration.
 const LEAVING_MAX: Duration = Duration::from_secs(10);
 /// Retry interval of `register_server` while the previous registration's rooms are being released.
 const LEAVING_PAUSE: Duration = Duration::from_millis(20);
-/// Maximum number of sleeping rooms per room type that a server considers waking for their timers. Each server picks
-/// from these rooms at random, so that two servers seldom claim the same room.
-const DUE_CHOICE: usize = 2_048;
 
 fn with_heartbeat(
     backend: &impl RegistryBackend,
@@ -60,24 +53,12 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         self.backend_name()
     }
 
-    fn roomraft_adapter_support(&self, _: Sealed) -> Support {
-        self.roomraft_backend_support(Sealed)
-    }
-
-    fn roomraft_internal_registry(&self, _: Sealed) -> Option<&dyn InternalRegistry> {
-        Some(self)
+    fn extras(&self) -> Option<Extras<'_>> {
+        Some(Extras { adapter: self, registry: self })
     }
 
     fn round_trips(&self) -> BTreeMap<String, Duration> {
         self.round_trips_known()
-    }
-
-    fn display_time_ms(&self, stamp_ms: u64) -> u64 {
-        self.wall_ms_of(stamp_ms)
-    }
-
-    async fn report_death(&self, report: DeathReport) -> AdapterResult<()> {
-        self.take_death_report(report).await
     }
 
     async fn register_server(&self, server: NewServer) -> AdapterResult<Epoch> {
@@ -173,12 +154,6 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         Ok(players.map(|seat| seat.player_id).collect())
     }
 
-    async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
-        let seats = self.look(Consistency::Local, |registry| registry.seats(room_id)).await?;
-        let held = seats.into_iter().filter(|seat| seat.state == SeatState::Held);
-        Ok(held.map(|seat| (seat.player_id, seat.seat_id)).collect())
-    }
-
     async fn totals(&self, server_id: &ServerId) -> AdapterResult<Totals> {
         let totals = |registry: &Registry| {
             let own = registry.server(server_id);
@@ -226,11 +201,6 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         Ok(self.view(consistency).await?.rooms_offered_to(server_id))
     }
 
-    async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool> {
-        let has_work = |registry: &Registry| registry.has_work_for(&claim.claimant.server_id, &claim.room_types);
-        self.look(Consistency::Local, has_work).await
-    }
-
     async fn claim_orphans(&self, claim: OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         let has_nothing_to_claim = |registry: Registry| {
             let claimant = registry.server(&claim.claimant.server_id);
@@ -249,49 +219,12 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         outcome::rooms(self.propose(Operation::ClaimOrphans(claim)).await?)
     }
 
-    async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
-        self.update_room(room, sleep.to_update(version, self.clock().wall_ms())).await
-    }
-
-    async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
-        let registry = self.view(Consistency::Local).await?;
-        let wall_ms = self.clock().wall_ms();
-        let mut due = Vec::new();
-        for room_type in &claim.room_types {
-            due.extend(registry.due_rooms(room_type, wall_ms).take(DUE_CHOICE));
-        }
-        due.shuffle(&mut NodeRng);
-        due.truncate(claim.limit as usize);
-        let claims = due.into_iter().map(|room| self.claim_room(RoomClaim { claimant: claim.claimant.clone(), room }));
-        // Ignore errors. A claim may have succeeded even though the reply was lost. In that case, the server finds the
-        // room during the next comparison with the registry, and starts the room.
-        Ok(join_all(claims).await.into_iter().flatten().collect())
-    }
-
-    async fn sleeping_room_count(&self) -> AdapterResult<u64> {
-        self.look(Consistency::Local, |registry| registry.sleeping_room_count() as u64).await
-    }
-
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
-        match save_arguments(self, epoch, snapshot) {
-            SaveArguments::Import(import, order) => {
-                self.import_room(*import, &RawSnapshot::in_order(snapshot, &order)?).await
-            }
-            SaveArguments::Logins(logins) => self.save_with_logins(epoch, snapshot, &logins).await,
-        }
-    }
-
-    async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
-        self.save_raw(epoch, &RawSnapshot::of(snapshot)?, logins).await
+        self.save_raw(epoch, &RawSnapshot::of(snapshot)?, &SavedLogins::default()).await
     }
 
     async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>> {
-        let bytes = self.snapshot_bytes(room_id).await?;
-        bytes.map(|bytes| decode_snapshot(room_id, &bytes)).transpose()
-    }
-
-    async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
-        decode_with_logins(room_id, self.snapshot_bytes(room_id).await?.as_deref())
+        self.load_json(room_id).await?.map(|bytes| decode_snapshot(room_id, &bytes)).transpose()
     }
 
     async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()> {
@@ -302,15 +235,7 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         if !self.is_open() {
             return Err(AdapterError::Disconnected);
         }
-        if let Some(server_id) = take_recipient(self, &event) {
-            return self.send_to_server(&server_id, event).await;
-        }
         self.broadcast(DistributedEvent { revision: None, ..event }).await
-    }
-
-    async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
-        let node = self.look(Consistency::Local, |registry| registry.server(server_id).map(|server| server.node_id));
-        self.deliver(node.await?.ok_or_else(|| Rejection::ServerUnknown(server_id.clone()))?, event).await
     }
 
     async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream> {
@@ -343,7 +268,7 @@ impl<B: RegistryBackend> DistributedAdapter for B {
             timestamp: self.clock().wall_ms(),
             revision: None,
         };
-        if let Some(is_sent) = self.roomraft_deliver_conditionally(Sealed, &mut event)
+        if let Some(is_sent) = self.roomraft_node().and_then(|node| node.deliver_conditionally(&mut event))
             && is_sent.await?
         {
             return Ok(());

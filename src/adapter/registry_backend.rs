@@ -3,19 +3,15 @@
 //! [`RegistryBackend`] says mainly how a command gets to the registry. These backends share one implementation of the
 //! adapter, so a call means the same on each. Others, such as Redis, implement the adapter directly.
 
-use std::{collections::BTreeMap, fmt, path::Path, time::Duration};
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 
-use super::{
-    AdapterResult, BackendMember, ClockRequest, Consistency, DeathReport, EventHub, Lease, Sealed, StoreStatus, Support,
-};
+use super::{AdapterResult, BackendNode, Consistency, EventHub, Lease, SnapshotTransform};
 use crate::{
     clock::Clock,
-    health::HealthProblem,
-    model::{DistributedEvent, NodeId, RoomId, RoomRegistration, ServerEpoch, ServerId},
+    model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
     registry::{Operation, Registry, Reply},
 };
 
@@ -24,50 +20,24 @@ use crate::{
 pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     /// The name of the backend.
     fn backend_name(&self) -> &'static str;
-    /// Returns whether this backend is built in or custom. The `roomraft_` prefix avoids clashes with users' methods.
+    /// The private calls of the Raft backend.
     #[doc(hidden)]
-    fn roomraft_backend_support(&self, _: Sealed) -> Support {
-        Support::CustomBackend
-    }
-    /// The data directory of a built-in backend that stores its registry on disk.
-    #[doc(hidden)]
-    fn roomraft_data_dir(&self, _: Sealed) -> Option<&Path> {
+    fn roomraft_node(&self) -> Option<&dyn BackendNode> {
         None
     }
-    /// The state of such a backend's store.
-    #[doc(hidden)]
-    fn roomraft_store_status(&self, _: Sealed) -> Option<StoreStatus> {
-        None
-    }
-    /// The lasting conditions of a built-in backend.
-    #[doc(hidden)]
-    fn roomraft_problems(&self, _: Sealed) -> Vec<HealthProblem> {
-        Vec::new()
-    }
-    /// All members of the cluster.
-    #[doc(hidden)]
-    fn roomraft_members(&self, _: Sealed) -> Vec<BackendMember> {
-        Vec::new()
-    }
-    /// Whether so many voters have stopped gracefully that no call can succeed.
-    #[doc(hidden)]
-    fn roomraft_has_majority_stopped(&self, _: Sealed) -> bool {
-        false
-    }
-    /// How much later than others' writes this node's registry may change, because it gets them in batches.
-    #[doc(hidden)]
-    fn roomraft_batch_delay(&self, _: Sealed) -> Option<Duration> {
-        None
-    }
-    /// The longest of the round trips that are known without further measurements.
-    #[doc(hidden)]
-    fn roomraft_longest_round_trip(&self, _: Sealed) -> Option<Duration> {
-        self.round_trips_known().into_values().max()
+    /// Whether the registry survives this process; `true` by default. If not, a stopping server works off its
+    /// services' backlog.
+    fn is_durable(&self) -> bool {
+        true
     }
     /// The lease length and renewal interval configured for this adapter.
     fn lease_terms(&self) -> Lease;
     /// How large snapshots may be, and how long they are kept.
     fn snapshot_terms(&self) -> SnapshotTerms;
+    /// Changes the bytes of snapshots before they are proposed, and after they are loaded; `None` by default.
+    fn snapshot_transform(&self) -> Option<&dyn SnapshotTransform> {
+        None
+    }
     /// Returns the clock used to timestamp room messages.
     fn clock(&self) -> &Clock;
     /// Returns the time to compare with the registry's deadlines, in milliseconds since 1970. `applied_ms` is the time
@@ -75,8 +45,7 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     fn now_ms(&self, applied_ms: u64) -> u64 {
         applied_ms.max(self.clock().wall_ms())
     }
-    /// Converts cluster time to wall-clock time. This method may change with any release.
-    #[doc(hidden)]
+    /// Converts a command's time to wall-clock time, for display. The default is for commands that have the latter.
     fn wall_ms_of(&self, stamp_ms: u64) -> u64 {
         stamp_ms
     }
@@ -94,11 +63,6 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     }
     /// Applies an operation to the registry exactly once, and returns the reply.
     async fn propose(&self, operation: Operation) -> AdapterResult<Reply>;
-    /// Asks the other nodes for their wall-clock time.
-    #[doc(hidden)]
-    fn roomraft_read_other_clocks(&self, _: Sealed) -> Vec<ClockRequest<'_>> {
-        Vec::new()
-    }
     /// Reads from the current registry. `read` must be short: no command is applied while it runs.
     async fn look<T, F>(&self, consistency: Consistency, read: F) -> AdapterResult<T>
     where
@@ -110,37 +74,17 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     }
     /// Renews a registered server's lease, and returns the granted lease.
     async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease>;
-    /// Accepts a witness's report that a server's process has ended.
-    #[doc(hidden)]
-    async fn take_death_report(&self, _report: DeathReport) -> AdapterResult<()> {
-        Ok(())
-    }
 
     /// The time of each server's last heartbeat in milliseconds since 1970, as far as known.
     async fn last_heartbeats(&self, consistency: Consistency) -> AdapterResult<BTreeMap<ServerId, u64>>;
     /// Loads a room's latest encoded snapshot with a linearizable read.
     async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>>;
-    /// Not called by this crate; kept for source compatibility.
-    #[doc(hidden)]
-    async fn snapshot_bytes_of(&self, record: &RoomRegistration) -> AdapterResult<Option<Bytes>> {
-        self.snapshot_bytes(&record.room_id).await
-    }
     /// The hub from which this adapter's subscribers get their events.
     fn hub(&self) -> &EventHub;
     /// Sends an event to the subscribers of every adapter.
     async fn broadcast(&self, event: DistributedEvent) -> AdapterResult<()>;
     /// Sends an event to the subscribers of one node's adapter.
     async fn deliver(&self, node: NodeId, event: DistributedEvent) -> AdapterResult<()>;
-    /// Tries to address and deliver a room's message without a linearizable read. Nothing is sent if this returns `None`
-    /// or yields `false`.
-    #[doc(hidden)]
-    fn roomraft_deliver_conditionally(
-        &self,
-        _: Sealed,
-        _: &mut DistributedEvent,
-    ) -> Option<BoxFuture<'static, AdapterResult<bool>>> {
-        None
-    }
 }
 
 /// How large snapshots may be, and how long they are kept.

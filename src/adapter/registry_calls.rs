@@ -1,33 +1,39 @@
 //! The [`InternalRegistry`] of all backends that run a [`Registry`].
 
-use std::{any::Any, collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use std::{any::Any, collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use rand::seq::SliceRandom;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    AdapterError, AdapterResult, ClaimDetails, ClockRequest, Consistency, InternalRegistry, RawSnapshot, Recipients,
-    RegistryBackend, Sealed, StoreStatus, Support, outcome,
+    AdapterError, AdapterResult, BackendNode, ClaimDetails, Consistency, DistributedAdapter, InternalRegistry,
+    RawSnapshot, RegistryBackend, SnapshotCodec, outcome,
 };
 use crate::{
     clock::{Clock, millis},
-    health::HealthProblem,
     model::{
-        Epoch, NewRoom, NodeId, PlayerId, RoomEpoch, RoomId, RoomRegistration, RoomType, SavedLogins, Seat, SeatId,
-        ServerEpoch, ServerId, ServerRegistration, ServerStatus,
+        DistributedEvent, Epoch, NewRoom, NodeId, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomId,
+        RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch, ServerId, ServerRegistration, ServerStatus,
+        Sleep,
     },
     registry::{
         BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, InternalOperation,
-        KeyEntry, NewEndings, Operation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule, StoredCall,
-        UNCHOSEN_TTL_MS, limits,
+        KeyEntry, NewEndings, Operation, Registry, Rejection, Reply, RoomDetails, RoomImport, RoomSurvey,
+        SNAPSHOT_BYTES_MAX, SleepRule, StoredCall, UNCHOSEN_TTL_MS, limits,
     },
+    util::{task::join_all, test_mode::NodeRng},
 };
 
 /// How long a node waits to apply its own claim, before it asks the leader for its progress.
 const APPLY_WAIT: Duration = Duration::from_millis(50);
+/// Maximum number of sleeping rooms per room type that a server considers waking for their timers. Each server picks
+/// from these rooms at random, so that two servers seldom claim the same room.
+const DUE_CHOICE: usize = 2_048;
 
 async fn propose(backend: &impl RegistryBackend, operation: InternalOperation) -> AdapterResult<Reply> {
+    backend.check_writable().await?;
     backend.propose(Operation::Internal(operation)).await
 }
 
@@ -56,16 +62,57 @@ fn with_wall_time(backend: &impl RegistryBackend, mut stored: StoredCall) -> Sto
 
 #[async_trait]
 impl<B: RegistryBackend> InternalRegistry for B {
-    async fn takes_writes(&self) -> AdapterResult<bool> {
-        Ok(self.roomraft_backend_support(Sealed) == Support::BuiltIn)
+    async fn check_writable(&self) -> AdapterResult<()> {
+        // Raft's log has internal operations in a form of their own, which the last release reads.
+        if self.roomraft_node().is_none() {
+            self.look(Consistency::Local, Registry::check_internal_variant).await??;
+        }
+        Ok(())
     }
 
-    fn recipients(&self) -> Option<&Recipients> {
-        (self.roomraft_backend_support(Sealed) == Support::BuiltIn).then(|| self.hub().recipients())
+    fn backend_node(&self) -> Option<&dyn BackendNode> {
+        self.roomraft_node()
+    }
+
+    fn display_time_ms(&self, stamp_ms: u64) -> u64 {
+        self.wall_ms_of(stamp_ms)
+    }
+
+    async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool> {
+        let has_work = |registry: &Registry| registry.has_work_for(&claim.claimant.server_id, &claim.room_types);
+        self.look(Consistency::Local, has_work).await
+    }
+
+    async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
+        self.update_room(room, sleep.to_update(version, self.clock().wall_ms())).await
+    }
+
+    async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
+        let registry = self.view(Consistency::Local).await?;
+        let wall_ms = self.clock().wall_ms();
+        let mut due = Vec::new();
+        for room_type in &claim.room_types {
+            due.extend(registry.due_rooms(room_type, wall_ms).take(DUE_CHOICE));
+        }
+        due.shuffle(&mut NodeRng);
+        due.truncate(claim.limit as usize);
+        let claims = due.into_iter().map(|room| self.claim_room(RoomClaim { claimant: claim.claimant.clone(), room }));
+        // Ignore errors. A claim may have succeeded even though the reply was lost. In that case, the server finds the
+        // room during the next comparison with the registry, and starts the room.
+        Ok(join_all(claims).await.into_iter().flatten().collect())
+    }
+
+    async fn sleeping_room_count(&self) -> AdapterResult<u64> {
+        self.look(Consistency::Local, |registry| registry.sleeping_room_count() as u64).await
+    }
+
+    async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
+        let node = self.look(Consistency::Local, |registry| registry.server(server_id).map(|server| server.node_id));
+        self.deliver(node.await?.ok_or_else(|| Rejection::ServerUnknown(server_id.clone()))?, event).await
     }
 
     async fn import_room(&self, import: RoomImport, snapshot: &RawSnapshot) -> AdapterResult<()> {
-        let bytes = snapshot.encode(&SavedLogins::default(), self.snapshot_terms().bytes_max)?;
+        let bytes = self.codec().encode(snapshot, &SavedLogins::default())?;
         outcome::done(propose(self, InternalOperation::ImportRoom { import, version: snapshot.version, bytes }).await?)
     }
 
@@ -147,10 +194,6 @@ impl<B: RegistryBackend> InternalRegistry for B {
         self.clock()
     }
 
-    fn read_other_clocks(&self) -> Vec<ClockRequest<'_>> {
-        self.roomraft_read_other_clocks(Sealed)
-    }
-
     async fn needs_sleep_rule(&self, room_type: &RoomType, consistency: Consistency) -> AdapterResult<bool> {
         self.look(consistency, |registry| registry.needs_sleep_rule(room_type)).await
     }
@@ -160,32 +203,16 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     fn outlives_process(&self) -> bool {
-        self.data_dir().is_some()
-    }
-
-    fn data_dir(&self) -> Option<&Path> {
-        self.roomraft_data_dir(Sealed)
-    }
-
-    fn problems(&self) -> Vec<HealthProblem> {
-        self.roomraft_problems(Sealed)
+        self.is_durable()
     }
 
     fn node(&self) -> NodeId {
         self.node_id()
     }
 
-    fn batch_delay(&self) -> Option<Duration> {
-        self.roomraft_batch_delay(Sealed)
-    }
-
-    fn longest_round_trip(&self) -> Option<Duration> {
-        self.roomraft_longest_round_trip(Sealed)
-    }
-
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
         let own = self.node_id();
-        let members = self.roomraft_members(Sealed);
+        let members = self.roomraft_node().map(BackendNode::members).unwrap_or_default();
         let voters: Vec<_> = members.iter().filter(|member| member.is_voter).map(|member| member.node_id).collect();
         if !voters.contains(&own) {
             return Ok(Vec::new());
@@ -205,7 +232,7 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     async fn unreached_servers(&self) -> AdapterResult<Vec<(ServerEpoch, String)>> {
-        let mut members = self.roomraft_members(Sealed);
+        let mut members = self.roomraft_node().map(BackendNode::members).unwrap_or_default();
         members.retain(|member| member.unreached_at.is_some());
         if members.is_empty() {
             return Ok(Vec::new());
@@ -216,20 +243,8 @@ impl<B: RegistryBackend> InternalRegistry for B {
         Ok(servers.filter_map(|server| Some((server.server_epoch(), address_of(server.node_id)?))).collect())
     }
 
-    fn member_count(&self) -> usize {
-        self.roomraft_members(Sealed).len()
-    }
-
-    fn has_majority_stopped(&self) -> bool {
-        self.roomraft_has_majority_stopped(Sealed)
-    }
-
     fn as_any(&self) -> &dyn Any {
         self
-    }
-
-    fn store_status(&self) -> Option<StoreStatus> {
-        self.roomraft_store_status(Sealed)
     }
 
     async fn claim_details(&self, room: &RoomEpoch) -> AdapterResult<Option<ClaimDetails>> {
@@ -296,23 +311,23 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
-        let terms = self.snapshot_terms();
-        let ttl_ms = millis(snapshot.ttl(terms.ttl));
+        let ttl_ms = millis(snapshot.ttl(self.snapshot_terms().ttl));
         let operation = Operation::SaveSnapshot {
             room: RoomEpoch { room_id: snapshot.room_id.clone(), epoch },
             version: snapshot.version,
-            bytes: snapshot.encode(logins, terms.bytes_max)?,
+            bytes: self.codec().encode(snapshot, logins)?,
             ttl_ms: if ttl_ms == UNCHOSEN_TTL_MS { ttl_ms + 1 } else { ttl_ms },
         };
         outcome::done(self.propose(operation).await?)
     }
 
-    async fn load_encoded(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
-        self.snapshot_bytes(room_id).await
+    async fn load_json(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
+        self.snapshot_bytes(room_id).await?.map(|stored| self.codec().decode(room_id, stored)).transpose()
     }
 
-    fn snapshot_bytes_max(&self) -> usize {
-        self.snapshot_terms().bytes_max.min(crate::registry::SNAPSHOT_BYTES_MAX)
+    fn codec(&self) -> SnapshotCodec<'_> {
+        let bytes_max = self.snapshot_terms().bytes_max.min(SNAPSHOT_BYTES_MAX);
+        SnapshotCodec { bytes_max, transform: self.snapshot_transform() }
     }
 
     async fn register_unused_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration> {
@@ -320,6 +335,10 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     async fn set_room_used(&self, room: &RoomEpoch) -> AdapterResult<()> {
+        if self.check_writable().await.is_err() {
+            // A lagging node may not know the format yet, and a refusal would leave a used room to be removed.
+            self.view(Consistency::Linearizable).await?;
+        }
         outcome::done(propose(self, InternalOperation::SetRoomUsed(room.clone())).await?)
     }
 }

@@ -7,8 +7,8 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 
-use super::{AdapterResult, EventFilter, EventStream};
-use crate::model::{EventKind, Revision, RoomId, SeatId, ServerId, ServerRegistration};
+use super::{AdapterResult, EventStream};
+use crate::model::{ServerId, ServerRegistration};
 
 /// Event kind: a remote registry asks a server to claim ownerless rooms.
 pub(crate) const CLAIM_REQUEST: &str = "roomraft:claim";
@@ -36,24 +36,15 @@ pub enum Freshness {
 #[async_trait]
 pub trait RemoteRegistry: Send + Sync {
     /// Subscribes to at least: server events, application events, events of this node's rooms, and claim requests.
-    fn own_events(&self, since: Option<Revision>) -> AdapterResult<EventStream>;
+    fn own_events(&self) -> AdapterResult<EventStream>;
     /// How long a server may rely on events alone before it compares its rooms with the registry.
     fn comparison_interval(&self) -> Duration;
     /// How many servers had a lease at the last heartbeat.
     fn server_count(&self) -> u32;
     /// The number of failed requests so far. After a failure, the registry may differ from the server's state.
     fn failed_requests(&self) -> u64;
-    /// The seats of a room whose players count as connected.
-    async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>>;
     /// Lists the online servers from which the router chooses.
     async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList>;
     /// Reads a server's addresses and attributes, without its room and player counts.
     async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>>;
-}
-
-/// Returns a special filter. A remote backend's `subscribe` recognizes the filter and calls
-/// [`RemoteRegistry::own_events`]. In other code, such as a wrapper's [`EventHub`](super::EventHub), the filter matches
-/// every event. [`EventFilter::from_pattern`] never returns this filter.
-pub(crate) fn own_events_filter() -> EventFilter {
-    EventFilter::Kind(EventKind::from_name("*"))
 }

@@ -1,4 +1,4 @@
-//! Features that are required only of the built-in backends and their wrappers. Other adapters skip these cases.
+//! Features behind an adapter's extras. Other adapters skip these cases.
 
 use serde_json::json;
 
@@ -7,7 +7,7 @@ use super::{
     wait::until,
 };
 use crate::{
-    adapter::{Consistency, EventFilter},
+    adapter::{Consistency, EventFilter, RawSnapshot},
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, KeptLogin, OrphanClaim, PlayerSnapshot, RoomEpoch, RoomId,
         RoomPhase, RoomRegistration, RoomSnapshot, RoomState, RoomUpdate, SavedLogins, SeatState, Sleep,
@@ -63,9 +63,6 @@ pub(super) async fn last_calls_are_stored_only_with_the_removal(cluster: &Cluste
     let [registry, other] = [&owner.handle, cluster.any()].map(|handle| handle.internal().unwrap());
     let service = RoomId::new(cluster.name("service")).unwrap();
     assert_eq!(registry.list_calls(&service, false, 9).await.unwrap(), []);
-    if !registry.takes_writes().await.unwrap() {
-        return;
-    }
     let calls = |name: &str| {
         let content = CallContent::Request(name.to_owned(), "null".into());
         let id = cluster.name(name).into();
@@ -104,18 +101,19 @@ pub(super) async fn logins_are_saved_with_their_snapshot(cluster: &Cluster) {
     let players = vec![PlayerSnapshot { id: seat.player_id, seat_id: seat.seat_id, data: json!(1) }];
     let saved = RoomSnapshot { players, ..snapshot(&room, 2) };
     let logins = SavedLogins::new([(seat.seat_id, login.clone())]);
-    owner.handle.save_with_logins(room.epoch, &saved, &logins).await.unwrap();
+    owner.handle.save_raw(room.epoch, &RawSnapshot::of(&saved).unwrap(), &logins).await.unwrap();
     for handle in cluster.handles() {
-        let (loaded, logins) = handle.load_with_logins(&room.room_id).await.unwrap().unwrap();
+        let (loaded, logins) = handle.load_raw(&room.room_id).await.unwrap().unwrap();
+        let loaded = loaded.parse().unwrap();
         assert_eq!((&loaded, &logins.on_seat(seat.seat_id)), (&saved, &login));
         assert_eq!(handle.load_snapshot(&room.room_id).await.unwrap(), Some(loaded));
     }
     // The logins of a rejected save must not leak into the next save with the same version.
     let next = RoomSnapshot { version: 3, ..saved };
     let too_large = RoomSnapshot { state: "x".repeat(1024 * 1024).into(), ..next.clone() };
-    owner.handle.save_with_logins(room.epoch, &too_large, &logins).await.unwrap_err();
+    owner.handle.save_raw(room.epoch, &RawSnapshot::of(&too_large).unwrap(), &logins).await.unwrap_err();
     owner.handle.save_snapshot(room.epoch, &next).await.unwrap();
-    assert!(cluster.any().load_with_logins(&room.room_id).await.unwrap().unwrap().1.is_empty());
+    assert!(cluster.any().load_raw(&room.room_id).await.unwrap().unwrap().1.is_empty());
 }
 
 pub(super) async fn held_seats_are_listed_without_joined_ones(cluster: &Cluster) {

@@ -21,8 +21,8 @@
 //!
 //! Each case spreads its calls over all adapters, and uses unique names. Later releases may add cases.
 //!
-//! The cases in `built_in`, such as those of sleep, run only on the built-in adapters and on wrappers that
-//! [forward](DistributedAdapter::forward_defaults_to) to them. For other adapters they print `skipped`.
+//! The cases in `built_in`, such as those of sleep, need the adapter's [`extras`](DistributedAdapter::extras). Without
+//! them they print `skipped`.
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "a case fails by a panic")]
 
 mod built_in;
@@ -60,7 +60,7 @@ use self::{
     cluster::{Cluster, Handle},
     wait::DEADLINE,
 };
-use crate::adapter::{DistributedAdapter, Support};
+use crate::adapter::DistributedAdapter;
 
 /// After this time a case counts as hung.
 const CASE_MAX: Duration = Duration::from_secs(150);
@@ -71,7 +71,6 @@ pub struct Backend {
     handles: Vec<Handle>,
     spare: Handle,
     shards: usize,
-    may_skip: bool,
     kept: Vec<Box<dyn Any + Send + Sync>>,
 }
 
@@ -88,7 +87,7 @@ impl Backend {
         let lease = handles.first().expect("a backend needs at least one handle").lease().length;
         assert!(lease <= DEADLINE / 2, "cases cannot wait for a lease of {lease:?}: set it to about 2 s");
         assert!(!spare.is_connected(), "the spare handle must not be connected yet");
-        Self { handles, spare: Arc::new(spare), shards: 1, may_skip: true, kept: Vec::new() }
+        Self { handles, spare: Arc::new(spare), shards: 1, kept: Vec::new() }
     }
 
     /// The number of shards of a room type; 1 by default. Finding or creating a room must be atomic only within a shard.
@@ -100,18 +99,6 @@ impl Backend {
     pub fn keep(mut self, value: impl Any + Send + Sync) -> Self {
         self.kept.push(Box::new(value));
         self
-    }
-
-    /// Disables skipping of cases that the adapter does not support. Only for this crate's tests; this method may
-    /// change with any release.
-    #[doc(hidden)]
-    pub fn without_skips(self) -> Self {
-        Self { may_skip: false, ..self }
-    }
-
-    fn skips(&self, case: &str) -> bool {
-        let is_custom = |handle: &Handle| Support::of(&**handle) != Support::BuiltIn;
-        self.may_skip && case.starts_with("built_in::") && self.handles.iter().any(is_custom)
     }
 }
 
@@ -128,13 +115,13 @@ impl fmt::Debug for Backend {
 pub async fn run(mut start: impl AsyncFnMut() -> Backend) {
     let mut failed = Vec::new();
     for (name, _) in CASES {
-        let backend = start().await;
-        let is_skipped = backend.skips(name);
-        if AssertUnwindSafe(run_case(name, backend)).catch_unwind().await.is_err() {
-            println!("{name} ... FAILED");
-            failed.push(*name);
-        } else if !is_skipped {
-            println!("{name} ... ok");
+        match AssertUnwindSafe(try_case(name, start().await)).catch_unwind().await {
+            Ok(true) => println!("{name} ... ok"),
+            Ok(false) => {}
+            Err(_) => {
+                println!("{name} ... FAILED");
+                failed.push(*name);
+            }
         }
     }
     assert!(failed.is_empty(), "{} of {} cases failed:\n{}", failed.len(), CASES.len(), failed.join("\n"));
@@ -145,22 +132,26 @@ pub async fn run(mut start: impl AsyncFnMut() -> Backend) {
 /// # Panics
 /// If the case fails, hangs or does not exist.
 pub async fn run_case(name: &str, backend: Backend) {
+    try_case(name, backend).await;
+}
+
+/// Returns `false` if the case is skipped.
+async fn try_case(name: &str, backend: Backend) -> bool {
     let Some((_, case)) = CASES.iter().find(|(known, _)| *known == name) else {
         panic!("there is no case {name:?}: names look like {:?}", CASES[0].0);
     };
     let whole = async {
-        let is_skipped = backend.skips(name);
         let cluster = Cluster::connect(backend).await;
-        if is_skipped {
-            println!(
-                "{name} ... skipped: the adapter is not built in, and does not forward its defaults to one that is"
-            );
-            return cluster.stop().await;
+        if name.starts_with("built_in::") && cluster.handles()[0].writable().await.unwrap().is_none() {
+            println!("{name} ... skipped: the adapter has no extras, or its data format is old");
+            cluster.stop().await;
+            return false;
         }
         // Catch a panic so that the adapters are always stopped before the next case starts.
         let outcome = AssertUnwindSafe(case(&cluster)).catch_unwind().await;
         cluster.stop().await;
         outcome.unwrap_or_else(|panic| resume_unwind(panic));
+        true
     };
-    assert!(timeout(CASE_MAX, whole).await.is_ok(), "{name} did not end within {CASE_MAX:?}");
+    timeout(CASE_MAX, whole).await.unwrap_or_else(|_| panic!("{name} did not end within {CASE_MAX:?}"))
 }

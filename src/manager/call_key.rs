@@ -30,7 +30,7 @@ pub(crate) enum Begun<P, R> {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KeyError {
-    #[error("idempotency keys need a built-in backend")]
+    #[error("idempotency keys need a built-in backend, or a `RegistryBackend` with data format 10")]
     Unsupported,
     #[error("there is no space for more idempotency keys")]
     Full,

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::local_server::LocalServer;
 use crate::{
-    adapter::InternalRegistry,
+    adapter::{BackendNode, InternalRegistry},
     clock::{Clock, ClockReading, TOLERANCE_MS, millis},
     health::{HealthProblem, ProblemGuard, ProblemKind},
 };
@@ -111,7 +111,8 @@ impl Poll {
         let at = clock.boot();
         let own = clock.reading()?;
         let deadline = Instant::now() + ANSWER_MAX;
-        let mut answers: FuturesUnordered<_> = registry.read_other_clocks().into_iter().collect();
+        let requests = registry.backend_node().map(BackendNode::read_other_clocks);
+        let mut answers: FuturesUnordered<_> = requests.into_iter().flatten().collect();
         let mut poll = Self { at, own, others: Vec::new(), clocks: answers.len() + 1 };
         while poll.majority_ms().is_none()
             && let Ok(Some(answer)) = timeout_at(deadline, answers.next()).await

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
     DistributedRoomManager,
-    call_key::{Begun, CallKey, KeyError},
+    call_key::{Begun, CallKey},
     hosting::start::Milestone,
 };
 use crate::{
@@ -69,11 +69,9 @@ impl Delivery {
         let record = self.record().await?;
         // A room without a snapshot ends with its server, and has then handled nothing.
         let saved = record.as_ref().filter(|record| record.snapshot_version.is_some());
-        let created_at = match manager.begin_call(&key, saved.map(|record| record.created_at)).await {
-            Ok(Begun::Planned(created_at)) => created_at,
-            Ok(Begun::Finished(verdict)) => return Ok(verdict),
-            Err(error @ KeyError::Unsupported) => return Ok(Err(error.to_string())),
-            Err(error) => return Err(error.into()),
+        let created_at = match manager.begin_call(&key, saved.map(|record| record.created_at)).await? {
+            Begun::Planned(created_at) => created_at,
+            Begun::Finished(verdict) => return Ok(verdict),
         };
         if manager.options().clock.wall_ms() >= call.created_ms().saturating_add(millis(AGE_MAX)) {
             return Ok(manager.finish_call(&key, Err(format!("{TOO_OLD}: room {target} has not answered"))).await?);

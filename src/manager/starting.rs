@@ -14,7 +14,7 @@ use super::{
     unreached::watch_members,
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, log_missing_features},
+    adapter::{AdapterError, AdapterResult},
     util::{log_limit, task::spawn},
 };
 
@@ -79,13 +79,12 @@ impl DistributedRoomManager {
         }
         lease.start_heartbeats(granted);
         load::start(hosting, placement);
-        log_missing_features(local.adapter.as_ref());
         for warning in local.options.warnings() {
             tracing::warn!("{warning}");
         }
         local.spawn_until_stopped(Arc::clone(events).follow(subscription));
         local.spawn_until_stopped(publish_problems(Arc::clone(local)));
-        if local.adapter.internal().is_some_and(|registry| registry.member_count() > 0) {
+        if local.adapter.member_count() > 0 {
             local.spawn_until_stopped(watch_members(Arc::clone(local)));
         }
         local.spawn_until_stopped(Arc::clone(hosting).move_cut_rooms());
@@ -94,7 +93,7 @@ impl DistributedRoomManager {
         local.spawn_until_stopped(keep_declared(Arc::clone(local)));
         local.spawn_until_stopped(retry_old_failures(Arc::clone(local)));
         // Other backends leave files only when the process stops.
-        if local.adapter.unwrapped_shards().is_some() || local.shared.lost_rooms.had_folder_at_start {
+        if local.adapter.shards().is_some() || local.shared.lost_rooms.had_folder_at_start {
             let shared = Arc::clone(&local.shared);
             local.spawn_until_stopped(async move { shared.lost_rooms.keep_counting().await });
         }
@@ -102,6 +101,7 @@ impl DistributedRoomManager {
         local.shared.caller.start(&local.shared.health);
         // In a task, since no later call repeats it if this one is dropped.
         let _ = spawn(Arc::clone(&local.shared.caller).declare_end_service()).await;
+        local.adapter.warn_of_missing_features().await;
         Ok(())
     }
 }

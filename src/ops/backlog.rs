@@ -166,7 +166,8 @@ fn state_name(has_failed: bool) -> &'static str {
 }
 
 fn registry(state: &OpsState) -> AdapterResult<&dyn InternalRegistry> {
-    let missing = || Rejection::Invalid("this needs the memory, Raft or Redis backend".to_owned()).into();
+    let missing =
+        || Rejection::Invalid("this needs the memory, Raft or Redis backend, or a `RegistryBackend`".to_owned()).into();
     state.manager.adapter().internal().ok_or_else(missing)
 }
 

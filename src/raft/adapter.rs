@@ -25,8 +25,8 @@ use super::{
 };
 use crate::{
     adapter::{
-        AdapterError, AdapterResult, BackendMember, ClockRequest, Consistency, DeathReport, EventHub, Lease,
-        RegistryBackend, Sealed, SnapshotTerms, StoreStatus, Support,
+        AdapterError, AdapterResult, BackendMember, BackendNode, ClockRequest, Consistency, DeathReport, EventHub,
+        Lease, Recipients, RegistryBackend, SnapshotTerms, SnapshotTransform, StoreStatus,
     },
     bounds::CALL_MAX,
     clock::Clock,
@@ -48,6 +48,8 @@ pub struct RaftOptions {
     pub node: RaftConfig,
     /// How long a parked room is kept, if it is one that ends when it is empty. Zero, the default, means for ever.
     pub snapshot_ttl: Duration,
+    /// Encrypts or compresses snapshots; `None` by default. Set the same one on all servers.
+    pub snapshot_transform: Option<Arc<dyn SnapshotTransform>>,
     /// The longest wait for the outcome of a call, retries included; 5 s by default, 1 ms at least.
     pub call_max: Duration,
     /// The source of time.
@@ -58,7 +60,7 @@ impl RaftOptions {
     /// Creates default options for the given node configuration.
     pub fn new(node: RaftConfig) -> Self {
         let snapshot_ttl = SnapshotTerms::default().ttl;
-        Self { node, snapshot_ttl, call_max: Duration::from_secs(5), clock: Clock::system() }
+        Self { node, snapshot_ttl, snapshot_transform: None, call_max: Duration::from_secs(5), clock: Clock::system() }
     }
 }
 
@@ -242,19 +244,13 @@ impl RaftAdapter {
         }
     }
 
-    /// Returns the running node, for use in consensus tests.
-    #[doc(hidden)]
-    pub fn node(&self) -> Option<RaftNode> {
-        self.running()
-    }
-
     /// Keeps `disconnect` from waiting for a data directory that a dropped `connect` is still loading.
     #[cfg(feature = "cli")]
     pub(crate) fn abandon_opening(&self) {
         *self.opening.write() = None;
     }
 
-    fn running(&self) -> Option<RaftNode> {
+    pub(crate) fn running(&self) -> Option<RaftNode> {
         self.node.borrow().clone()
     }
 
@@ -386,36 +382,8 @@ impl RegistryBackend for RaftAdapter {
         "raft"
     }
 
-    fn roomraft_backend_support(&self, _: Sealed) -> Support {
-        Support::BuiltIn
-    }
-
-    fn roomraft_data_dir(&self, _: Sealed) -> Option<&Path> {
-        Some(&self.options.node.data_dir)
-    }
-
-    fn roomraft_store_status(&self, _: Sealed) -> Option<StoreStatus> {
-        self.calls().ok().map(|calls| calls.store_status())
-    }
-
-    fn roomraft_problems(&self, _: Sealed) -> Vec<HealthProblem> {
-        self.running().map(|node| node.problems()).unwrap_or_default()
-    }
-
-    fn roomraft_members(&self, _: Sealed) -> Vec<BackendMember> {
-        self.running().map(|node| node.backend_members()).unwrap_or_default()
-    }
-
-    fn roomraft_has_majority_stopped(&self, _: Sealed) -> bool {
-        self.running().is_some_and(|node| node.has_majority_stopped())
-    }
-
-    fn roomraft_batch_delay(&self, _: Sealed) -> Option<Duration> {
-        self.running()?.learners().delay()
-    }
-
-    fn roomraft_longest_round_trip(&self, _: Sealed) -> Option<Duration> {
-        self.running()?.measured_round_trips().into_values().max()
+    fn roomraft_node(&self) -> Option<&dyn BackendNode> {
+        Some(self)
     }
 
     fn lease_terms(&self) -> Lease {
@@ -424,6 +392,10 @@ impl RegistryBackend for RaftAdapter {
 
     fn snapshot_terms(&self) -> SnapshotTerms {
         SnapshotTerms { bytes_max: self.options.node.snapshots.room_bytes_max, ttl: self.options.snapshot_ttl }
+    }
+
+    fn snapshot_transform(&self) -> Option<&dyn SnapshotTransform> {
+        self.options.snapshot_transform.as_deref()
     }
 
     fn clock(&self) -> &Clock {
@@ -448,18 +420,6 @@ impl RegistryBackend for RaftAdapter {
 
     fn is_open(&self) -> bool {
         self.calls.read().is_some()
-    }
-
-    fn roomraft_read_other_clocks(&self, _: Sealed) -> Vec<ClockRequest<'_>> {
-        self.running().as_ref().map(wall_clocks::ask_voters).unwrap_or_default()
-    }
-
-    fn roomraft_deliver_conditionally(
-        &self,
-        _: Sealed,
-        message: &mut DistributedEvent,
-    ) -> Option<BoxFuture<'static, AdapterResult<bool>>> {
-        self.calls().ok()?.deliver_conditionally(message)
     }
 
     fn look<'s: 'f, 'f, T, F>(&'f self, consistency: Consistency, read: F) -> BoxFuture<'f, AdapterResult<T>>
@@ -545,9 +505,6 @@ impl RegistryBackend for RaftAdapter {
                 }
             }
         },
-        async fn take_death_report(&self, report: DeathReport) -> AdapterResult<()> {
-            self.calls()?.report_death(report.server).await
-        },
         async fn last_heartbeats(&self, consistency: Consistency) -> AdapterResult<BTreeMap<ServerId, u64>> {
             let calls = self.calls()?;
             match consistency {
@@ -563,6 +520,55 @@ impl RegistryBackend for RaftAdapter {
         },
         async fn deliver(&self, node: NodeId, event: DistributedEvent) -> AdapterResult<()> {
             self.calls()?.deliver(node, event)
+        }
+    );
+}
+
+impl BackendNode for RaftAdapter {
+    fn data_dir(&self) -> Option<&Path> {
+        Some(&self.options.node.data_dir)
+    }
+
+    fn store_status(&self) -> Option<StoreStatus> {
+        self.calls().ok().map(|calls| calls.store_status())
+    }
+
+    fn problems(&self) -> Vec<HealthProblem> {
+        self.running().map(|node| node.problems()).unwrap_or_default()
+    }
+
+    fn members(&self) -> Vec<BackendMember> {
+        self.running().map(|node| node.backend_members()).unwrap_or_default()
+    }
+
+    fn has_majority_stopped(&self) -> bool {
+        self.running().is_some_and(|node| node.has_majority_stopped())
+    }
+
+    fn batch_delay(&self) -> Option<Duration> {
+        self.running()?.learners().delay()
+    }
+
+    fn longest_round_trip(&self) -> Option<Duration> {
+        self.running()?.measured_round_trips().into_values().max()
+    }
+
+    fn read_other_clocks(&self) -> Vec<ClockRequest<'_>> {
+        self.running().as_ref().map(wall_clocks::ask_voters).unwrap_or_default()
+    }
+
+    fn deliver_conditionally(&self, message: &mut DistributedEvent) -> Option<BoxFuture<'static, AdapterResult<bool>>> {
+        self.calls().ok()?.deliver_conditionally(message)
+    }
+
+    fn recipients(&self) -> Option<&Recipients> {
+        Some(self.hub.recipients())
+    }
+
+    boxed!(
+        RaftAdapter,
+        async fn report_death(&self, report: DeathReport) -> AdapterResult<()> {
+            self.calls()?.report_death(report.server).await
         }
     );
 }

@@ -58,7 +58,7 @@ impl DataLoss {
             tracing::error!(
                 sign,
                 "Redis has lost data: sleeping rooms, locks and bans may be outdated or gone. A running room that Redis \
-                 has lost is stored again only if that undoes nothing, and never behind a wrapping adapter"
+                 has lost is stored again only if that undoes nothing"
             );
         }
     }

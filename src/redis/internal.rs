@@ -1,11 +1,12 @@
 //! The internal calls of the Redis backend.
 
-use std::{any::Any, collections::BTreeMap, path::Path, sync::Arc};
+use std::{any::Any, collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 
 use super::{
     core::{Core, timed},
+    events::inbox::ROUTED,
     keys::{idempotency_base, idempotency_hash, idempotency_prefix, servers_base},
     rooms::room_arguments,
     scripts::{
@@ -16,14 +17,15 @@ use super::{
 };
 use crate::{
     adapter::{
-        AdapterError, AdapterResult, ClaimDetails, ClockRequest, Consistency, Creator, InternalRegistry, RawSnapshot,
-        ShardedRegistry,
+        AdapterError, AdapterResult, BackendNode, ClaimDetails, ClockRequest, Consistency, Creator, DeathReport,
+        EventFilter, EventStream, Freshness, InternalRegistry, RawSnapshot, RemoteRegistry, ServerList,
+        ShardedRegistry, SnapshotCodec,
     },
     clock::{Clock, ClockReading},
     health::{HealthProblem, ProblemKind},
     model::{
-        Epoch, NewRoom, NodeId, PlayerId, RoomEpoch, RoomId, RoomRegistration, RoomType, SavedLogins, Seat, SeatId,
-        ServerEpoch, ServerId, ServerRegistration,
+        DistributedEvent, Epoch, NewRoom, NodeId, OrphanClaim, PlayerId, RoomEpoch, RoomId, RoomRegistration, RoomType,
+        SavedLogins, Seat, SeatId, ServerEpoch, ServerId, ServerRegistration, Sleep,
     },
     registry::{
         BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, NewEndings, Rejection, RoomDetails,
@@ -43,6 +45,12 @@ impl Core {
         self.room_call(&scripts::ROOMS, &room.room_id, call, &[]).await.map(drop)
     }
 
+    pub(super) async fn publish(&self, event: DistributedEvent) -> AdapterResult<()> {
+        let mut json = self.inbox.addressed(&DistributedEvent { revision: None, ..event });
+        json[ROUTED] = true.into();
+        self.link()?.publish(&[&self.channels.all, &self.channels.fleet], &json.to_string()).await
+    }
+
     /// The keys are spread over all slots, and have no index.
     async fn scan_idempotency_keys(&self) -> AdapterResult<Vec<(Arc<str>, KeyEntry)>> {
         let link = self.link()?;
@@ -59,9 +67,15 @@ impl Core {
     }
 }
 
-impl InternalRegistry for Core {
-    fn backend_clock(&self) -> &Clock {
-        &self.options.clock
+impl BackendNode for Core {
+    fn data_dir(&self) -> Option<&Path> {
+        Some(&self.data_dir.as_ref()?.path)
+    }
+
+    fn problems(&self) -> Vec<HealthProblem> {
+        let sentinels = self.link().ok().and_then(|link| link.access().sentinel_problem());
+        let sentinels = sentinels.map(|message| HealthProblem::of_server(ProblemKind::UnsafeRedis, message));
+        self.health.problems().into_iter().chain(sentinels).collect()
     }
 
     fn read_other_clocks(&self) -> Vec<ClockRequest<'_>> {
@@ -74,22 +88,54 @@ impl InternalRegistry for Core {
         vec![Box::pin(read)]
     }
 
+    boxed!(
+        Core,
+        async fn report_death(&self, report: DeathReport) -> AdapterResult<()> {
+            self.report_death(&report).await
+        }
+    );
+}
+
+impl RemoteRegistry for Core {
+    fn own_events(&self) -> AdapterResult<EventStream> {
+        let hub = &self.inbox.own.hub;
+        if hub.is_closed() { Err(AdapterError::Disconnected) } else { Ok(hub.subscribe(EventFilter::All, None)) }
+    }
+
+    fn comparison_interval(&self) -> Duration {
+        self.census().comparison_interval()
+    }
+
+    fn server_count(&self) -> u32 {
+        self.census().servers
+    }
+
+    fn failed_requests(&self) -> u64 {
+        self.census().failures
+    }
+
+    boxed!(
+        Core,
+        async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
+            self.routing_list(freshness).await
+        },
+        async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>> {
+            self.cached_record(server_id).await
+        }
+    );
+}
+
+impl InternalRegistry for Core {
+    fn backend_clock(&self) -> &Clock {
+        &self.options.clock
+    }
+
     fn sharded(&self) -> Option<&dyn ShardedRegistry> {
         Some(self)
     }
 
     fn outlives_process(&self) -> bool {
         true
-    }
-
-    fn data_dir(&self) -> Option<&Path> {
-        Some(&self.data_dir.as_ref()?.path)
-    }
-
-    fn problems(&self) -> Vec<HealthProblem> {
-        let sentinels = self.link().ok().and_then(|link| link.access().sentinel_problem());
-        let sentinels = sentinels.map(|message| HealthProblem::of_server(ProblemKind::UnsafeRedis, message));
-        self.health.problems().into_iter().chain(sentinels).collect()
     }
 
     fn node(&self) -> NodeId {
@@ -100,17 +146,40 @@ impl InternalRegistry for Core {
         self
     }
 
-    fn snapshot_bytes_max(&self) -> usize {
-        self.options.snapshots.bytes_max
+    fn backend_node(&self) -> Option<&dyn BackendNode> {
+        Some(self)
+    }
+
+    fn remote(&self) -> Option<&dyn RemoteRegistry> {
+        Some(self)
+    }
+
+    fn codec(&self) -> SnapshotCodec<'_> {
+        let transform = self.options.snapshot_transform.as_deref();
+        SnapshotCodec { bytes_max: self.options.snapshots.bytes_max, transform }
     }
 
     boxed!(
         Core,
-        async fn takes_writes(&self) -> AdapterResult<bool> {
-            Ok(true)
+        async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
+            let Some(server) = self.cached_record(server_id).await? else { return self.publish(event).await };
+            let channel = self.channels.rooms_of(server.node_id);
+            self.link()?.publish(&[&channel], &self.inbox.addressed(&event).to_string()).await
+        },
+        async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool> {
+            self.has_orphans_for(claim).await
+        },
+        async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
+            timed(self.put_to_sleep(room, version, sleep)).await
+        },
+        async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
+            self.claim_due_rooms(claim).await
+        },
+        async fn sleeping_room_count(&self) -> AdapterResult<u64> {
+            self.sleeping_room_count().await
         },
         async fn import_room(&self, import: RoomImport, snapshot: &RawSnapshot) -> AdapterResult<()> {
-            let bytes = snapshot.encode(&SavedLogins::default(), self.options.snapshots.bytes_max)?;
+            let bytes = self.codec().encode(snapshot, &SavedLogins::default())?;
             self.store_import(&import, snapshot.version, &bytes).await
         },
         async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>> {
@@ -240,15 +309,12 @@ impl InternalRegistry for Core {
             self.read_seats(room_id).await
         },
         async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
-            let bytes = snapshot.encode(logins, self.options.snapshots.bytes_max)?;
+            let bytes = self.codec().encode(snapshot, logins)?;
             let room = RoomEpoch { room_id: snapshot.room_id.clone(), epoch };
             timed(self.save_snapshot(&room, snapshot.version, &bytes, snapshot.ttl(self.options.snapshots.ttl))).await
         },
-        async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
-            Ok(Vec::new())
-        },
-        async fn load_encoded(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
-            Ok(self.snapshot_bytes(room_id).await?.map(Bytes::from))
+        async fn load_json(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
+            self.snapshot_bytes(room_id).await?.map(|stored| self.codec().decode(room_id, stored.into())).transpose()
         },
         async fn register_unused_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration> {
             timed(self.register_room(server, &room, Creator::Join)).await

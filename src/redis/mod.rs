@@ -74,11 +74,7 @@ use self::{
     checks::{Check, Subject},
     core::{Core, timed},
     data_dir::DataDir,
-    events::{
-        Bus,
-        inbox::{Inbox, ROUTED},
-        shard_bus::ShardBus,
-    },
+    events::{Bus, inbox::Inbox, shard_bus::ShardBus},
     keys::ShardName,
     link::{
         Link,
@@ -93,16 +89,15 @@ pub(crate) use self::{
 };
 use crate::{
     adapter::{
-        AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
-        Freshness, HeldLock, InternalRegistry, Lease, RawSnapshot, RemoteRegistry, SaveArguments, Sealed, ServerList,
-        Support, Totals, decode_snapshot, decode_with_logins, own_events_filter, save_arguments, take_recipient,
+        AdapterError, AdapterResult, Consistency, DistributedAdapter, EventFilter, EventHub, EventStream, Extras,
+        HeldLock, InternalRegistry, Lease, RawSnapshot, Totals, decode_snapshot,
     },
     health::ProblemKind,
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
         Revision, RoomClaim, RoomEpoch, RoomId, RoomKind, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot,
-        RoomType, RoomTypeSpec, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest,
-        SeatState, ServerEpoch, ServerId, ServerRegistration, ServerUpdate, Sleep,
+        RoomType, RoomTypeSpec, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatRelease, SeatRequest,
+        ServerEpoch, ServerId, ServerRegistration, ServerUpdate,
     },
     util::{boxed::boxed, task::spawn},
 };
@@ -267,44 +262,6 @@ impl RedisAdapter {
     }
 }
 
-impl RemoteRegistry for RedisAdapter {
-    fn own_events(&self, since: Option<Revision>) -> AdapterResult<EventStream> {
-        let hub = &self.core.inbox.own.hub;
-        if hub.is_closed() { Err(AdapterError::Disconnected) } else { Ok(hub.subscribe(EventFilter::All, since)) }
-    }
-
-    fn comparison_interval(&self) -> Duration {
-        self.core.census().comparison_interval()
-    }
-
-    fn server_count(&self) -> u32 {
-        self.core.census().servers
-    }
-
-    fn failed_requests(&self) -> u64 {
-        self.core.census().failures
-    }
-
-    boxed!(
-        RedisAdapter,
-        async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>> {
-            Ok(self
-                .core
-                .seats_in_state(room_id, SeatState::Joined)
-                .await?
-                .into_iter()
-                .map(|(_, seat_id)| seat_id)
-                .collect())
-        },
-        async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
-            self.core.routing_list(freshness).await
-        },
-        async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>> {
-            self.core.cached_record(server_id).await
-        }
-    );
-}
-
 impl DistributedAdapter for RedisAdapter {
     fn is_connected(&self) -> bool {
         self.core.link.lock().is_some()
@@ -314,16 +271,12 @@ impl DistributedAdapter for RedisAdapter {
         "redis"
     }
 
-    fn roomraft_internal_registry(&self, _: Sealed) -> Option<&dyn InternalRegistry> {
-        Some(&*self.core)
+    fn extras(&self) -> Option<Extras<'_>> {
+        Some(Extras { adapter: self, registry: &*self.core })
     }
 
-    fn roomraft_adapter_support(&self, _: Sealed) -> Support {
-        Support::BuiltIn
-    }
-
-    fn remote_registry(&self) -> Option<&dyn RemoteRegistry> {
-        Some(self)
+    fn round_trips(&self) -> BTreeMap<String, Duration> {
+        BTreeMap::new()
     }
 
     fn lease(&self) -> Lease {
@@ -366,9 +319,6 @@ impl DistributedAdapter for RedisAdapter {
                 self.core.inbox.hubs().into_iter().for_each(EventHub::close);
             }
             Ok(())
-        },
-        async fn report_death(&self, report: DeathReport) -> AdapterResult<()> {
-            self.core.report_death(&report).await
         },
         async fn register_server(&self, server: NewServer) -> AdapterResult<Epoch> {
             let shard_count = self.core.shard_count();
@@ -425,9 +375,6 @@ impl DistributedAdapter for RedisAdapter {
         async fn players(&self, room_id: &RoomId) -> AdapterResult<Vec<PlayerId>> {
             self.core.players(room_id).await
         },
-        async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
-            self.core.seats_in_state(room_id, SeatState::Held).await
-        },
         async fn totals(&self, server_id: &ServerId) -> AdapterResult<Totals> {
             self.core.totals(server_id).await
         },
@@ -461,65 +408,22 @@ impl DistributedAdapter for RedisAdapter {
         ) -> AdapterResult<Vec<RoomRegistration>> {
             self.core.offered_rooms(server_id).await
         },
-        async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool> {
-            self.core.has_orphans_for(claim).await
-        },
         async fn claim_orphans(&self, claim: OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
             self.core.claim_orphans(&claim).await
         },
-        async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
-            timed(self.core.put_to_sleep(room, version, sleep)).await
-        },
-        async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
-            self.core.claim_due_rooms(claim).await
-        },
-        async fn sleeping_room_count(&self) -> AdapterResult<u64> {
-            self.core.sleeping_room_count().await
-        },
         async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
-            match save_arguments(self, epoch, snapshot) {
-                SaveArguments::Import(import, order) => {
-                    self.core.import_room(*import, &RawSnapshot::in_order(snapshot, &order)?).await
-                }
-                SaveArguments::Logins(logins) => self.save_with_logins(epoch, snapshot, &logins).await,
-            }
-        },
-        async fn save_with_logins(
-            &self,
-            epoch: Epoch,
-            snapshot: &RoomSnapshot,
-            logins: &SavedLogins,
-        ) -> AdapterResult<()> {
-            self.core.save_raw(epoch, &RawSnapshot::of(snapshot)?, logins).await
+            self.core.save_raw(epoch, &RawSnapshot::of(snapshot)?, &SavedLogins::default()).await
         },
         async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>> {
-            let bytes = self.core.snapshot_bytes(room_id).await?;
-            bytes.map(|bytes| decode_snapshot(room_id, &bytes)).transpose()
-        },
-        async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
-            decode_with_logins(room_id, self.core.snapshot_bytes(room_id).await?.as_deref())
+            self.core.load_json(room_id).await?.map(|bytes| decode_snapshot(room_id, &bytes)).transpose()
         },
         async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()> {
             self.core.delete_snapshot(room).await
         },
         async fn publish(&self, event: DistributedEvent) -> AdapterResult<()> {
-            if let Some(server_id) = take_recipient(self, &event) {
-                return self.send_to_server(&server_id, event).await;
-            }
-            let mut json = self.core.inbox.addressed(&DistributedEvent { revision: None, ..event });
-            json[ROUTED] = true.into();
-            let channels = &self.core.channels;
-            self.core.link()?.publish(&[&channels.all, &channels.fleet], &json.to_string()).await
-        },
-        async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
-            let Some(server) = self.core.cached_record(server_id).await? else { return self.publish(event).await };
-            let channel = self.core.channels.rooms_of(server.node_id);
-            self.core.link()?.publish(&[&channel], &self.core.inbox.addressed(&event).to_string()).await
+            self.core.publish(event).await
         },
         async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream> {
-            if filter == own_events_filter() {
-                return self.own_events(since);
-            }
             let is_own = Inbox::own_covers(&filter);
             let queue = if is_own { &self.core.inbox.own } else { &self.core.inbox.all };
             let locked = self.session.lock().await;

@@ -1,11 +1,11 @@
 //! Options of the Redis backend, and their checks.
 
-use std::{collections::BTreeSet, fmt, ops::RangeInclusive, time::Duration};
+use std::{collections::BTreeSet, fmt, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use redis::{ClientTlsConfig, ConnectionAddr, ConnectionInfo, IntoConnectionInfo, TlsCertificates};
 
 use crate::{
-    adapter::{AdapterError, AdapterResult, SnapshotTerms},
+    adapter::{AdapterError, AdapterResult, SnapshotTerms, SnapshotTransform},
     bounds::{CALL_MAX, REDIS_SERVER_TTL},
     clock::Clock,
     model::NodeId,
@@ -43,6 +43,8 @@ pub struct RedisOptions {
     pub room_ttl: Duration,
     /// Size limit and TTL of snapshots. The TTL is one day by default; zero means no expiry.
     pub snapshots: SnapshotTerms,
+    /// Encrypts or compresses snapshots; `None` by default. Set the same one on all servers.
+    pub snapshot_transform: Option<Arc<dyn SnapshotTransform>>,
     /// Name of the Pub/Sub channel for events, appended to `prefix`; `distributed:events` by default.
     pub channel: String,
     /// Shards per room type, 1 to 64; 1 by default. Use more if one type is too busy for one Redis process. The first
@@ -80,6 +82,7 @@ impl RedisOptions {
             server_ttl: Duration::from_secs(30),
             room_ttl: Duration::ZERO,
             snapshots: SnapshotTerms { ttl: Duration::from_hours(24), ..SnapshotTerms::default() },
+            snapshot_transform: None,
             channel: DEFAULT_CHANNEL.to_owned(),
             shards: 1,
             call_max: Duration::from_secs(5),
@@ -183,6 +186,7 @@ impl fmt::Debug for RedisOptions {
             .field("server_ttl", &self.server_ttl)
             .field("room_ttl", &self.room_ttl)
             .field("snapshots", &self.snapshots)
+            .field("snapshot_transform", &self.snapshot_transform)
             .field("channel", &self.channel)
             .field("shards", &self.shards)
             .field("call_max", &self.call_max)

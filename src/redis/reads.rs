@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Totals},
-    model::{PlayerId, RoomEpoch, RoomId, RoomQuery, RoomRegistration, RoomType, Seat, SeatId, SeatState, ServerId},
+    model::{PlayerId, RoomEpoch, RoomId, RoomQuery, RoomRegistration, RoomType, Seat, SeatId, ServerId},
     util::task::{join_all, try_join_all},
 };
 
@@ -70,15 +70,6 @@ impl Core {
         let parse =
             |seat: &String| seat.split_once(' ').and_then(|(id, text)| records::seat(id.parse().ok()?, text).ok());
         Ok(seats.iter().filter_map(parse).collect())
-    }
-
-    pub(super) async fn seats_in_state(
-        &self,
-        room_id: &RoomId,
-        state: SeatState,
-    ) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
-        let seats = self.read_seats(room_id).await?.into_iter().filter(|seat| seat.state == state);
-        Ok(seats.map(|seat| (seat.player_id, seat.seat_id)).collect())
     }
 
     /// Reads the index `held` of `seats.lua`. Most joins find nothing, so this does without a script.

@@ -182,6 +182,6 @@ pub enum Operation {
         reason: String,
     },
     /// A change whose content is private to this crate, such as a request to a service. A backend orders and applies it
-    /// like any other. Needs [`Format::Eighth`].
+    /// like any other. Another crate's backend gets none before [`Format::Tenth`].
     Internal(InternalOperation),
 }

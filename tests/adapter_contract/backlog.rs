@@ -101,7 +101,7 @@ async fn start_failing(adapter: RaftAdapter) -> DistributedRoomManager {
     manager.define_service("results", async |_| Err::<(), _>(ServiceError::permanent("no table"))).unwrap();
     manager.start().await.unwrap();
     let registry = internal_registry(&**manager.adapter()).unwrap();
-    until("the newest format", async || registry.takes_writes().await.unwrap().then_some(()).ok_or(())).await;
+    until("the newest format", async || registry.check_writable().await).await;
     manager
 }
 

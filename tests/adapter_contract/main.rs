@@ -8,8 +8,10 @@ mod backlog;
 mod calls;
 mod full_cluster;
 mod memory;
+mod own_backend;
 mod raft;
 mod redis;
+mod transform;
 mod wrapper;
 mod wrapping;
 

@@ -15,7 +15,7 @@ pub async fn start() -> Backend {
 
 fn backend(options: MemoryOptions) -> Backend {
     let spare = MemoryAdapter::new(MemoryOptions { server_ttl: Duration::from_secs(2), ..options });
-    Backend::new([spare.sibling(), spare.sibling(), spare.sibling()], spare).without_skips()
+    Backend::new([spare.sibling(), spare.sibling(), spare.sibling()], spare)
 }
 
 #[tokio::test(start_paused = true)]

@@ -21,7 +21,7 @@ pub async fn start_one() -> Backend {
     let address = free_address();
     let handle = node(&folder, "only", address, &[]);
     let spare = node(&folder, "spare", free_address(), &[address]);
-    Backend::new([handle], spare).without_skips().keep(folder)
+    Backend::new([handle], spare).keep(folder)
 }
 
 /// Sets up a three-node cluster, and a spare node that may join it.
@@ -31,7 +31,7 @@ pub async fn start_three() -> Backend {
     let names = ["a", "b", "c"];
     let handles = names.iter().zip(addresses).map(|(name, listen)| node(&folder, name, listen, &addresses));
     let spare = node(&folder, "spare", free_address(), &addresses);
-    Backend::new(handles, spare).without_skips().keep(folder)
+    Backend::new(handles, spare).keep(folder)
 }
 
 fn node(folder: &TempDir, name: &str, listen: SocketAddr, peers: &[SocketAddr]) -> RaftAdapter {

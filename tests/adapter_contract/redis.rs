@@ -64,5 +64,5 @@ fn handles<A: DistributedAdapter>(urls: &[String], shards: u32, wrap: fn(RedisAd
         };
         wrap(RedisAdapter::new(options).accept_no_aof(true))
     };
-    Backend::new([handle(), handle(), handle()], handle()).without_skips().shards(usize::try_from(shards).unwrap())
+    Backend::new([handle(), handle(), handle()], handle()).shards(usize::try_from(shards).unwrap())
 }

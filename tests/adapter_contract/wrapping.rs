@@ -1,5 +1,4 @@
-//! Tests that an adapter that wraps a backend keeps the backend's features, and that the wrapper's overriding methods
-//! are called.
+//! A wrapper that passes on the extras keeps its backend's features.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,14 +6,11 @@ use roomraft::{
     adapter::{DistributedAdapter, EventFilter, EventItem, MemoryAdapter, MemoryOptions},
     clock::Clock,
     contract::{self, Backend},
-    internals::{KeyOrder, RoomImport, import_room},
-    model::{DistributedEvent, EventKind, EventPayload, RoomSnapshot, RoomTypeSpec},
-    room::{DistributedRoomManager, ManagerOptions, RoomConfig, RoomHooks},
+    internals::internal_registry,
+    model::{DistributedEvent, EventKind, EventPayload},
+    room::{DistributedRoomManager, ManagerOptions},
 };
-use test_support::{
-    log::Captured,
-    wait::{DEADLINE, until},
-};
+use test_support::{log::Captured, wait::DEADLINE};
 use tokio::time::timeout;
 
 use crate::wrapper::Wrapper;
@@ -46,7 +42,7 @@ async fn start_server(adapter: impl DistributedAdapter, name: &str) -> Distribut
 
 #[tokio::test(start_paused = true)]
 async fn nested_wrappers_around_the_in_memory_backend_pass_the_contract_suite() {
-    contract::run(async || backend(nested).without_skips()).await;
+    contract::run(async || backend(nested)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -67,12 +63,6 @@ async fn contract_suite_skips_the_sleep_case_for_a_custom_adapter() {
     contract::run_case(SLEEP_CASE, backend(without_forwarding)).await;
 }
 
-#[tokio::test(start_paused = true)]
-#[should_panic(expected = "rooms cannot sleep on this backend")]
-async fn adapter_without_sleep_support_fails_when_skipping_is_disabled() {
-    contract::run_case(SLEEP_CASE, backend(without_forwarding).without_skips()).await;
-}
-
 #[tokio::test]
 async fn server_logs_missing_features_once() {
     async fn warnings(adapter: impl DistributedAdapter) -> usize {
@@ -80,7 +70,7 @@ async fn server_logs_missing_features_once() {
         let manager = start_server(adapter, "s1").await;
         manager.start().await.unwrap();
         manager.stop(false).await.unwrap();
-        log.lines("forward_defaults_to")
+        log.lines("this adapter lacks features")
     }
     assert_eq!(warnings(MemoryAdapter::default()).await, 0);
     assert_eq!(warnings(nested(MemoryAdapter::default())).await, 0);
@@ -88,61 +78,22 @@ async fn server_logs_missing_features_once() {
     assert_eq!(warnings(Wrapper::new(without_forwarding(MemoryAdapter::default()))).await, 1);
 }
 
-#[tokio::test]
-async fn overrides_are_called_through_a_wrapper() {
-    struct Table;
-    impl RoomHooks for Table {}
-
-    for forwards in [true, false] {
-        let inner = Arc::new(MemoryAdapter::default());
-        let overriding = Wrapper::<true> { inner, forwards, lease_excess: Duration::ZERO, calls: Arc::default() };
-        let calls = Arc::clone(&overriding.calls);
-        let manager = start_server(Wrapper::new(overriding), "s1").await;
-        manager.define("table", RoomConfig::default(), || Table).unwrap();
-        until("the server calls the override", async || {
-            calls.lock().contains(&"claim_due_rooms").then_some(()).ok_or(())
-        })
-        .await;
-        let adapter = manager.adapter();
-        assert_eq!((adapter.display_time_ms(1), adapter.round_trips().len()), (2, 1));
-        assert_eq!(adapter.totals(&manager.options().server_id).await.unwrap().rooms, 7);
-    }
-}
-
-#[tokio::test]
-async fn wrapper_transforms_an_imported_snapshot() {
-    let manager = start_server(nested(MemoryAdapter::default()), "s1").await;
-    let snapshot = r#"{"roomId":"one","roomType":"table","state":7,"players":[],"version":1,"timestamp":1}"#;
-    let snapshot: RoomSnapshot = serde_json::from_str(snapshot).unwrap();
-    let import = RoomImport {
-        server: manager.server_epoch().unwrap(),
-        room_id: snapshot.room_id.clone(),
-        room_type: snapshot.room_type.clone(),
-        spec: RoomTypeSpec::default(),
-        is_locked: false,
-        may_replace: false,
-    };
-    import_room(manager.adapter().as_ref(), import, &snapshot, KeyOrder::Unknown).await.unwrap();
-    assert_eq!(manager.adapter().load_snapshot(&snapshot.room_id).await.unwrap(), Some(snapshot));
-}
-
-/// Checks that a server's events pass its wrapper, and that an event for one server does not become a broadcast.
+/// Checks that an event for one server does not become a broadcast.
 async fn check_events(handle: impl Fn() -> Wrapper) {
     let event = |kind| {
         let (kind, payload) = (EventKind::from_name(kind), EventPayload::None);
         DistributedEvent { kind, server_id: None, room_id: None, payload, timestamp: 1, revision: None }
     };
-    let wrapper = handle();
-    let calls = Arc::clone(&wrapper.calls);
-    let (recipient, sender) = (start_server(handle(), "recipient").await, start_server(wrapper, "sender").await);
-    assert_eq!(*calls.lock(), ["subscribe"]);
+    let (recipient, sender) = (start_server(handle(), "recipient").await, start_server(handle(), "sender").await);
     let mut streams = Vec::new();
     for (server, first) in [(&recipient, "test:one"), (&sender, "test:all")] {
         streams.push((server.adapter().subscribe(EventFilter::from_pattern("test:*"), None).await.unwrap(), first));
     }
-    calls.lock().clear();
-    sender.adapter().send_to_server(&recipient.options().server_id, event("test:one")).await.unwrap();
-    assert_eq!(*calls.lock(), ["publish"]);
+    internal_registry(&**sender.adapter())
+        .unwrap()
+        .send_to_server(&recipient.options().server_id, event("test:one"))
+        .await
+        .unwrap();
     sender.adapter().publish(event("test:all")).await.unwrap();
     for (mut stream, first) in streams {
         assert_eq!(timeout(DEADLINE, stream.next()).await.unwrap(), Some(EventItem::Event(Arc::new(event(first)))));
@@ -173,7 +124,7 @@ mod on_redis {
     #[ignore = "needs redis-server"]
     async fn events_pass_through_the_wrapper() {
         let redis = RedisServer::start(&[]);
-        assert!(wrapped(&redis).remote_registry().is_some());
+        assert!(internal_registry(&wrapped(&redis)).unwrap().remote().is_some());
         check_events(|| wrapped(&redis)).await;
     }
 
@@ -189,8 +140,9 @@ mod on_redis {
             ServerEpoch { server_id, epoch }
         };
         let (dead, first, second) = (register("dead").await, register("first").await, register("second").await);
+        let node = internal_registry(&adapter).unwrap().backend_node().unwrap();
         let report =
-            |witness| adapter.report_death(DeathReport { server: dead.clone(), witness, round_trip: Duration::ZERO });
+            |witness| node.report_death(DeathReport { server: dead.clone(), witness, round_trip: Duration::ZERO });
         tokio::try_join!(report(first.server_id), report(second.server_id)).unwrap();
         assert_eq!(adapter.server(&dead.server_id).await.unwrap().unwrap().status, ServerStatus::Offline);
     }

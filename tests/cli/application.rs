@@ -14,7 +14,6 @@ use test_support::{
     player::Player,
     ports::free_address,
     process::{ARGUMENTS, Node, http},
-    redis::RedisServer,
     wait::until,
     web_backend::{BACKEND_KEY, call},
 };
@@ -50,8 +49,7 @@ async fn serve() {
         let adapter = match std::env::var("ADAPTER").expect("a variable").as_str() {
             "configured" => return server,
             "forwarding" => Wrapper::new(MemoryAdapter::default()),
-            "custom" => Wrapper { forwards: false, ..Wrapper::new(MemoryAdapter::default()) },
-            url => Wrapper::new(RedisAdapter::new(RedisOptions::new([url]))),
+            _ => Wrapper { forwards: false, ..Wrapper::new(MemoryAdapter::default()) },
         };
         server.adapter(Arc::new(adapter))
     });
@@ -147,18 +145,4 @@ async fn scripts_request_to_the_webhook_arrives_on_a_custom_adapter() {
     let backend = Router::new().fallback(async |_: String| axum::Json("booked"));
     tokio::spawn(axum::serve(listener, backend).into_future());
     assert_eq!(outcome("custom", "webhook", &["--webhook", &url]).await, "booked");
-}
-
-#[tokio::test]
-#[ignore = "needs redis-server"]
-async fn log_promises_no_recovery_behind_a_wrapper() {
-    let redis = RedisServer::start(&[]);
-    let (_folder, node) = application(&redis.url(), &[]).await;
-    // A server notices no loss before its first probe.
-    let report = until("the report", async || {
-        redis.cli(&["FLUSHALL"]);
-        node.log().lines().find(|line| line.contains("Redis has lost data:")).map(str::to_owned).ok_or("none")
-    })
-    .await;
-    assert!(report.contains("never behind a wrapping adapter"), "{report}");
 }

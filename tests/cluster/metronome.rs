@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use roomraft::{
     adapter::{AdapterError, DistributedAdapter},
     clock::Clock,
-    internals::{ClusterStatus, NodeControl, NodeView, OpsListener, OpsState},
+    internals::{ClusterStatus, NodeControl, NodeView, OpsListener, OpsState, raft_node},
     model::{Metadata, RoomEpoch, RoomUpdate, ServerId},
     quic::{ClusterSecret, ClusterSecurity},
     raft::{RaftAdapter, RaftConfig, RaftOptions},
@@ -203,7 +203,7 @@ struct View {
 #[async_trait]
 impl NodeView for View {
     async fn cluster(&self) -> ClusterStatus {
-        let node = self.raft.as_ref().and_then(|raft| raft.node());
+        let node = self.raft.as_ref().and_then(|raft| raft_node(raft));
         let leader = node.and_then(|node| node.status().leader);
         ClusterStatus { leader: leader.and_then(|name| ServerId::new(name).ok()), ..ClusterStatus::default() }
     }

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use roomraft::{
     adapter::{Consistency, RegistryBackend},
     clock::Clock,
-    internals::shifted,
+    internals::{internal_registry, shifted},
     model::OrphanClaim,
     prelude::*,
     raft::{RaftAdapter, RaftConfig, RaftOptions},
@@ -66,7 +66,10 @@ async fn assert_timers_are_right(server: &Server, number: usize) {
     sleeps_with(&**manager.adapter(), &long, &["set"]).await;
     let room_types = vec!["den$named$single$private".parse().expect("a type")];
     let claim = OrphanClaim { claimant: manager.server_epoch().expect("it is registered"), room_types, limit: 9 };
-    assert_eq!(manager.adapter().claim_due_rooms(&claim).await.expect("a backend"), []);
+    assert_eq!(
+        internal_registry(&**manager.adapter()).expect("built in").claim_due_rooms(&claim).await.expect("a backend"),
+        []
+    );
     assert_eq!(is_ahead(server, 0), Ok(()));
 }
 

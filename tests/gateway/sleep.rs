@@ -7,6 +7,7 @@ use roomraft::{
     adapter::{Consistency, carry_over},
     game::TestGame,
     gateway::GatewayConfig,
+    internals::internal_registry,
     model::{
         DistributedEvent, EventKind, EventPayload, NewRoom, NewServer, RoomClaim, RoomQuery, RoomRegistration,
         RoomSnapshot, RoomType, RoomTypeSpec, ServerEpoch, ServerId,
@@ -95,7 +96,15 @@ async fn tell_late(manager: &DistributedRoomManager, room_id: &RoomId, note: &st
         timestamp: 0,
         revision: None,
     };
-    manager.adapter().send_to_server(server_id, late).await.expect("the message is sent");
+    internal_registry(&**manager.adapter())
+        .expect("built in")
+        .send_to_server(server_id, late)
+        .await
+        .expect("the message is sent");
+}
+
+async fn asleep(adapter: &dyn DistributedAdapter) -> Option<u64> {
+    internal_registry(adapter)?.sleeping_room_count().await.ok()
 }
 
 /// Joins and leaves; returns the room's id and its notes.
@@ -131,7 +140,7 @@ async fn joins_messages_timers_and_requests_wake_a_room(adapters: [Arc<dyn Distr
     assert_eq!(adapter.rooms(&public, Consistency::Linearizable).await.expect("a backend"), []);
     assert_eq!(adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await.expect("a backend").len(), 1);
     let totals = adapter.totals(&a.manager().options().server_id).await.expect("a backend");
-    assert_eq!((totals.rooms, totals.own_rooms, adapter.sleeping_room_count().await.ok()), (1, 0, Some(1)));
+    assert_eq!((totals.rooms, totals.own_rooms, asleep(adapter).await), (1, 0, Some(1)));
 
     assert_eq!(visit(&b, json!({ "roomId": id })).await.1, json!(["join", "join"]));
     sleeps_with(adapter, &id, &["join", "join"]).await;
@@ -190,7 +199,7 @@ async fn shorter_expiry_applies_once_the_old_release_is_gone([first, second]: [A
     visit(&old, json!({ "roomId": den(0) })).await;
     sleeps_with(&*second, &den(0), &["first", "join"]).await;
     old.manager().stop(true).await.expect("it stops");
-    until("the expiry", async || second.sleeping_room_count().await.ok().filter(|left| *left == 0).ok_or(())).await;
+    until("the expiry", async || asleep(&*second).await.filter(|left| *left == 0).ok_or(())).await;
 }
 on_every_backend!(shorter_expiry_applies_once_the_old_release_is_gone);
 
@@ -368,7 +377,7 @@ async fn sleeping_rooms_fire_timers_once_despite_a_crash_and_later_expire() {
         tell(&manager, id, "message", Some(10_000)).await;
     }
     sleep(Duration::from_secs(8)).await;
-    assert!(manager.adapter().sleeping_room_count().await.unwrap() == 240 && manager.rooms().is_empty());
+    assert!(asleep(&**manager.adapter()).await == Some(240) && manager.rooms().is_empty());
     let has_woken_some = |place: &usize| !cluster.manager(*place).rooms().is_empty();
     let victim = until("the first timers", async || (0..3).find(has_woken_some).ok_or("all sleep")).await;
     cluster.kill(victim).await;

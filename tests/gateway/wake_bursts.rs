@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use roomraft::{
     adapter::{AdapterError, Consistency},
     game::{TestCluster, TestGame, hosted},
+    internals::internal_registry,
     model::{RoomClaim, RoomType},
     prelude::*,
     registry::Rejection,
@@ -79,9 +80,11 @@ async fn found(manager: &DistributedRoomManager, guilds: u64) {
     for sent in join_all((0..guilds).map(|number| tell(manager, number, Value::Null))).await {
         sent.expect("it gets a place");
     }
-    until("sleep", async || match manager.adapter().sleeping_room_count().await {
-        Ok(count) if count == guilds => Ok(()),
-        other => Err(other),
+    until("sleep", async || {
+        match internal_registry(&**manager.adapter()).expect("built in").sleeping_room_count().await {
+            Ok(count) if count == guilds => Ok(()),
+            other => Err(other),
+        }
     })
     .await;
 }

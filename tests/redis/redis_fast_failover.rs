@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use roomraft::{
     adapter::{Consistency, DistributedAdapter, EventFilter},
-    internals::DeathReport,
+    internals::{DeathReport, internal_registry},
     model::{EventKind, RoomQuery, ServerEpoch, ServerStatus},
     redis::RedisOptions,
     room::{DistributedRoomManager, ManagerOptions},
@@ -35,7 +35,7 @@ async fn fleet(count: usize, redis: &RedisServer) -> Vec<DistributedRoomManager>
 
 async fn report(witness: &DistributedRoomManager, server: &ServerEpoch, round_trip: Duration) {
     let report = DeathReport { server: server.clone(), witness: witness.options().server_id.clone(), round_trip };
-    witness.adapter().report_death(report).await.unwrap();
+    internal_registry(&**witness.adapter()).unwrap().backend_node().unwrap().report_death(report).await.unwrap();
 }
 
 async fn status(adapter: &dyn DistributedAdapter, server: &ServerEpoch) -> ServerStatus {

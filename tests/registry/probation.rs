@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use roomraft::{
     internals::{
         Evidence::{self, Aborted, Innocent, Running, Unknown},
-        InternalOperation, Probation, RoomImport, Verdict,
+        InternalOperation, Probation, RoomImport, Verdict, probation,
     },
     model::{RoomClaim, RoomEpoch, RoomRegistration, RoomState, SeatTarget, ServerEpoch, ServerStatus, ServerUpdate},
     registry::{Command, Format, Operation, Registry, Reply},
@@ -79,7 +79,7 @@ impl Case {
     }
 
     fn probation(&self) -> Option<&Probation> {
-        roomraft::internals::probation(&self.world.registry, &self.room.room_id)
+        probation(&self.world.registry, &self.room.room_id)
     }
 
     fn verdict(&self) -> Option<Verdict> {

@@ -9,7 +9,7 @@ use roomraft::{
         Epoch, MigrationStage, RoomId, RoomQuery, RoomRegistration, RoomState, SeatState, SeatTarget, ServerId,
         ServerStatus,
     },
-    registry::{Command, Operation, Record, RecordKind, Registry, Reply},
+    registry::{Applied, Command, Operation, Record, RecordKind, Registry, Reply},
 };
 
 use crate::{
@@ -156,7 +156,7 @@ proptest! {
                 assert_eq!(image(restored), image(registry));
                 assert_eq!(quota_usage(&restored), quota_usage(&registry));
                 assert_eq!(restored.next_deadline(), registry.next_deadline());
-                assert_eq!(as_stored(next(restored, command)), as_stored(next(&mut registry.clone(), command)));
+                assert_eq!(as_stored(restored.apply(command)), as_stored(registry.clone().apply(command)));
             }
         });
     }

@@ -9,7 +9,7 @@ use roomraft::{
     adapter::{DistributedAdapter, MemoryAdapter, MemoryOptions},
     clock::Clock,
     game::TestGame,
-    internals::{HealthFinding, ProblemKind, Sleep, do_everything_here},
+    internals::{HealthFinding, ProblemKind, Sleep, do_everything_here, internal_registry},
     model::{NewRoom, NewServer, RoomEpoch, RoomId, RoomSnapshot, RoomState, RoomTypeSpec, ServerEpoch},
     prelude::{Deserialize, Room, RoomContext, SaveConfig, Serialize},
     room::{DistributedRoomManager, ManagerOptions, RoomConfig},
@@ -125,7 +125,11 @@ async fn timer_is_a_problem_once_it_is_30_s_late() {
     let site = Site::new().await;
     let _host = site.host(&Script::saving(), |options| options.enable_failover = false).await;
     let room = site.saved_rooms(1).await.remove(0);
-    site.backend.put_to_sleep(&room, 1, Sleep::new(Some(site.clock.wall_ms() + 60_000), None)).await.unwrap();
+    internal_registry(&*site.backend)
+        .unwrap()
+        .put_to_sleep(&room, 1, Sleep::new(Some(site.clock.wall_ms() + 60_000), None))
+        .await
+        .unwrap();
     sleep(Duration::from_secs(89)).await;
     assert_eq!(site.kinds().await, []);
     sleep(Duration::from_secs(1)).await;

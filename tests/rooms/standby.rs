@@ -12,7 +12,7 @@ use std::{
 use roomraft::{
     adapter::Consistency,
     game::{define, hosted},
-    internals::{Attribute, Endpoint, Identity, KeyOrder, Partners, RoomImport, import_room},
+    internals::{Attribute, Endpoint, Identity, Partners, RoomImport, import_room},
     model::{NewServer, NodeId, RoomSnapshot, RoomTypeSpec},
     prelude::*,
     room::{Connection, JoinRequest, JoinTarget},
@@ -381,7 +381,7 @@ async fn import_supersedes_the_owner_and_its_copy() {
         is_locked: false,
         may_replace: true,
     };
-    import_room(&*pair.backend, import, &snapshot, KeyOrder::Unknown).await.expect("an import");
+    import_room(&*pair.backend, import, &snapshot).await.expect("an import");
     assert!(running.save().await.is_err());
     pair.kill_owner().await;
     assert_eq!(pair.score_after_takeover(&room).await, 42);

@@ -16,7 +16,7 @@ pub(crate) use self::{
     inventory::Inventory,
     transfer::{Fate, ROOMS_IN_FLIGHT, Transfer},
 };
-use super::{AdapterError, AdapterResult, Consistency, DistributedAdapter, InternalRegistry};
+use super::{AdapterError, AdapterResult, Consistency, DistributedAdapter};
 use crate::{model::RoomId, registry::Rejection};
 
 /// The result of [`carry_over`].
@@ -57,8 +57,7 @@ pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapt
     let saved: Vec<_> = saved.map(|room| room.room_id.clone()).collect();
     let saved = stream::iter(saved).then(|room_id| async move { (room_id.clone(), read(from, &room_id).await) });
     let carrier_id = format!("carrier-{:016x}", rand::random::<u64>());
-    // A wrapper may change the size of a snapshot.
-    let bytes_max = to.unwrapped().map_or(usize::MAX, InternalRegistry::snapshot_bytes_max);
+    let bytes_max = to.plain_bytes_max().unwrap_or(usize::MAX);
     let transfer = Transfer { source: &source, target: to, carrier_id: Some(&carrier_id), bytes_max };
     let (mut done, mut failed) = (CarriedOver::default(), Vec::new());
     let mut report = |room_id, fate| match fate {

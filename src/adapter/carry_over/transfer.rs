@@ -10,8 +10,8 @@ use futures_util::{StreamExt, stream::BoxStream};
 
 use super::{carrier::Carrier, inventory::Inventory};
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, encode_snapshot},
-    model::{RoomId, RoomRegistration, RoomSnapshot, SavedLogins},
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, RawSnapshot},
+    model::{RoomId, RoomRegistration, RoomSnapshot},
     registry::{Rejection, RoomDetails},
     util::gather::Gather,
 };
@@ -109,9 +109,8 @@ impl Transfer<'_> {
     ) -> AdapterResult<Fate> {
         // Check the snapshot's size without the players' logins, which are not copied: sessions do not survive the
         // move.
-        if let Err(AdapterError::TooLarge { bytes, .. }) =
-            encode_snapshot(&snapshot, &SavedLogins::default(), self.bytes_max)
-        {
+        let bytes = RawSnapshot::of(&snapshot)?.encoded_bytes();
+        if bytes > self.bytes_max {
             return Ok(Fate::Failed(format!("its snapshot has {bytes} bytes: raise --room-snapshot-bytes-max")));
         }
         let room_id = &room.room_id;

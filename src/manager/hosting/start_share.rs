@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use super::Hosting;
 use crate::{
-    adapter::{AdapterResult, Consistency, InternalRegistry},
+    adapter::{AdapterResult, Consistency},
     model::{Metadata, RoomId, RoomQuery, RoomType, ServerId, ServerRegistration},
     registry::RoomSurvey,
     room::peers::PeerMessage,
@@ -38,9 +38,7 @@ impl Hosting {
     pub(crate) async fn begin_sharing(self: &Arc<Self>) {
         let adapter = &self.local.adapter;
         let server_id = &self.local.options.server_id;
-        if adapter.internal().map_or(0, InternalRegistry::member_count) < 2
-            || !adapter.totals(server_id).await.is_ok_and(|totals| totals.rooms > 0)
-        {
+        if adapter.member_count() < 2 || !adapter.totals(server_id).await.is_ok_and(|totals| totals.rooms > 0) {
             return;
         }
         *self.sharing.lock() = Some(Sharing { started: BTreeSet::new(), awaits_absent: true });
@@ -123,7 +121,7 @@ impl Hosting {
             return Ok(usize::MAX);
         }
         let rooms = usize::try_from(adapter.totals(&self.local.options.server_id).await?.rooms).unwrap_or(usize::MAX);
-        let members = if awaits_absent { registry.member_count() } else { servers.len() };
+        let members = if awaits_absent { adapter.member_count() } else { servers.len() };
         Ok(share(room_types, rooms, &registry.survey().await?, &servers, members))
     }
 

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, Freshness, import_room},
+    adapter::{AdapterError, AdapterResult, Consistency, Freshness, RawSnapshot},
     manager::{DistributedRoomManager, room_types::Factory},
     model::{Names, RoomFile, RoomId, RoomSnapshot, RoomType, RoomTypeSpec},
     registry::{Rejection, RoomImport},
@@ -74,7 +74,7 @@ impl DistributedRoomManager {
         };
         let timestamp = local.options.clock.wall_ms();
         let snapshot = RoomSnapshot { room_id, room_type, state, players, was_joined, version, timestamp };
-        import_room(local.adapter.as_ref(), import, &snapshot, saved.order).await?;
+        local.adapter.import_room(import, &RawSnapshot::in_order(&snapshot, &saved.order)?).await?;
         crash_point("import::stored").await;
         let not_running = self.start_imported(&snapshot.room_id).await.unwrap_or_else(|error| Some(error.to_string()));
         Ok(Imported { room_id: snapshot.room_id, replaced: present.is_some(), unknown_fields, not_running })

@@ -15,7 +15,7 @@
 //! | a client presents its reservation | an odd address hash | `address_hash` |
 //! | a server's release, load and addresses | keys of its metadata | `server_keys` |
 //! | a snapshot has timers, or needs its script's notes | `readableBy` is `u32::MAX` | `game::saved` |
-//! | the logins of a snapshot | an extra field of its JSON | `adapter::decode_with_logins` |
+//! | the logins of a snapshot | an extra field of its JSON | `adapter::RawSnapshot::decode` |
 //! | a player is banned | a lock | `manager::operators` |
 //!
 //! Each of the last three is written and read by that one module only.

@@ -27,7 +27,7 @@ use super::{
     },
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, LostRoom, RawSnapshot, Recovery},
+    adapter::{AdapterError, AdapterResult, InternalRegistry, LostRoom, RawSnapshot, Recovery},
     clock::millis,
     util::gather::Gather,
 };
@@ -46,7 +46,7 @@ impl Core {
         } else if !probed.was_noticed_within(RECENT) || probed.noticed_at < lost.confirmed_at {
             return Ok(Recovery::Needless);
         }
-        let stored = self.snapshot_bytes(room_id).await?;
+        let stored = self.load_json(room_id).await?;
         let stored = stored.map(|bytes| RawSnapshot::decode(room_id, &bytes)).transpose()?.map(|(stored, _)| stored);
         let recovery = remains.decide(lost, stored.as_ref(), probed.intact_at);
         if recovery == Recovery::Stored && !self.store_again(lost, shard, &remains.revision).await? {
@@ -81,8 +81,7 @@ impl Core {
 
     /// Returns `false` if the room no longer has this revision.
     async fn store_again(&self, lost: &LostRoom, shard: ShardName, revision: &str) -> AdapterResult<bool> {
-        let terms = &self.options.snapshots;
-        let bytes = lost.snapshot.encode(&lost.logins, terms.bytes_max)?;
+        let bytes = self.codec().encode(&lost.snapshot, &lost.logins)?;
         let seats = lost.seats.iter().map(|(seat_id, player_id, token)| {
             json!({ "id": seat_id, "player": player_id, "token": token.as_ref().map(records::token_text).unwrap_or_default() })
         });
@@ -97,7 +96,7 @@ impl Core {
             "version": number(lost.snapshot.version),
             "created": number(lost.created_at),
             "revision": revision,
-            "ttl_ms": number(time(millis(lost.snapshot.ttl(terms.ttl)))),
+            "ttl_ms": number(time(millis(lost.snapshot.ttl(self.options.snapshots.ttl)))),
             "locked": if lost.is_locked { "1" } else { "0" },
             "own_max": lost.has_own_max_players,
             "seats": seats.collect::<Value>(),

@@ -8,12 +8,13 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::{
-    adapter::{DistributedAdapter, Support},
+    adapter::DistributedAdapter,
     protocol::RequestError,
     registry::{ServiceCall, StoredCall},
 };
@@ -47,11 +48,12 @@ pub(crate) enum Response {
     Refusal(String),
 }
 
-/// Refuses a request that could never get its idempotency key, while its sender can still undo it.
+/// Refuses a request that would not get its idempotency key, while its sender can still undo it.
 pub(super) fn check_deliverable(service: &str, adapter: &dyn DistributedAdapter) -> Result<(), RequestError> {
-    if service == TO_ROOMS && Support::of(adapter) != Support::BuiltIn {
-        let cause =
-            "`room.request` to a room needs the memory, Raft or Redis backend, or a wrapper that forwards to one";
+    // A hook cannot wait. If even a local read has to, the delivery waits for the keys instead.
+    if service == TO_ROOMS && matches!(adapter.writable().now_or_never(), Some(Ok(None))) {
+        let cause = "`room.request` to a room needs the memory, Raft or Redis backend, or a `RegistryBackend` with \
+                     data format 10";
         return Err(RequestError::NotHandled(cause.to_owned()));
     }
     Ok(())

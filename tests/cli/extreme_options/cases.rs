@@ -125,7 +125,7 @@ pub(super) fn of_gateway_and_client(base: &Setup) -> Vec<Case> {
 }
 
 pub(super) fn of_memory(base: &Setup) -> Vec<Case> {
-    fields!(base, memory: MemoryOptions { server_ttl ttl_check_interval; enable_ttl_check snapshots clock })
+    fields!(base, memory: MemoryOptions { server_ttl ttl_check_interval; enable_ttl_check snapshots snapshot_transform clock })
         .chain(fields!(base, memory.snapshots: SnapshotTerms { bytes_max ttl; }))
         .collect()
 }
@@ -135,7 +135,7 @@ pub(super) fn of_raft(base: &Setup) -> Vec<Case> {
         lease voters_max voter_silence_max member_silence_max;
         server_id listen advertise peers bootstrap_expect data_dir security timing snapshots machine
     });
-    node.chain(fields!(base, raft: RaftOptions { snapshot_ttl call_max; node clock }))
+    node.chain(fields!(base, raft: RaftOptions { snapshot_ttl call_max; node snapshot_transform clock }))
         .chain(fields!(base, raft.node.timing: RaftTiming { heartbeat election_min election_max install_snapshot request; }))
         .chain(fields!(base, raft.node.snapshots: SnapshotLimits { log_bytes entries_kept room_bytes_max; }))
         .chain(vary(base, "bootstrap_expect", |setup, count| setup.raft.node.bootstrap_expect = Some(count)))
@@ -146,7 +146,7 @@ pub(super) fn of_raft(base: &Setup) -> Vec<Case> {
 pub(super) fn of_redis(base: &Setup) -> Vec<Case> {
     let redis = fields!(base, redis: RedisOptions {
         server_ttl room_ttl shards call_max;
-        urls user password tls prefix snapshots channel node_id clock
+        urls user password tls prefix snapshots snapshot_transform channel node_id clock
     });
     redis.chain(fields!(base, redis.snapshots: SnapshotTerms { bytes_max ttl; })).collect()
 }

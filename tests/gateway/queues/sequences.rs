@@ -7,7 +7,7 @@ use roomraft::{
     adapter::{MemoryAdapter, MemoryOptions},
     clock::Clock,
     game::hosted,
-    internals::{QueueEntrance, Search, do_everything_here},
+    internals::{QueueEntrance, Search, do_everything_here, internal_registry},
     matchmaking::{Party, Queue},
     model::{PlayerId, RoomId, SeatId},
     room::{
@@ -259,7 +259,9 @@ impl World {
             }
         }
         for room in self.rooms() {
-            for (id, _) in self.servers[0].0.adapter().held_seats(room.id()).await.expect("memory") {
+            let registry = internal_registry(&**self.servers[0].0.adapter()).expect("built in");
+            let seats = registry.seats(room.id()).await.expect("memory").into_iter();
+            for id in seats.filter(|seat| seat.state == roomraft::model::SeatState::Held).map(|seat| seat.player_id) {
                 let may_come = |it: &Seeker| it.id == id && it.absent_until > Instant::now();
                 assert!(self.seekers.iter().any(may_come), "a seat is held for {id}, who has gone");
             }

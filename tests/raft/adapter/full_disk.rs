@@ -12,6 +12,7 @@ use std::{
 
 use roomraft::{
     adapter::{Consistency, DistributedAdapter},
+    internals::raft_node,
     model::{LockToken, NewRoom, NewServer, RoomSnapshot, RoomState, RoomType, RoomTypeSpec, ServerEpoch, ServerId},
     quic::{ClusterSecret, ClusterSecurity},
     raft::{RaftAdapter, RaftConfig, RaftOptions},
@@ -47,7 +48,7 @@ async fn writer_process() {
         println!("ended {error}");
         std::process::exit(1);
     }
-    let node = handle.node().unwrap();
+    let node = raft_node(&handle).unwrap();
     let ended = tokio::select! {
         reason = node.fatal() => reason,
         () = write(&handle) => unreachable!("it writes for ever"),

@@ -10,6 +10,7 @@ use std::{
 
 use roomraft::{
     adapter::{Consistency, DistributedAdapter},
+    internals::raft_node,
     model::{LockToken, NewServer, ServerId},
     quic::{ClusterSecret, ClusterSecurity},
     raft::{RaftAdapter, RaftConfig, RaftOptions, RaftRole},
@@ -29,7 +30,7 @@ async fn node_process() {
     let handle = RaftAdapter::new(options(number.parse().unwrap()));
     handle.connect().await.unwrap();
     handle.servers(Consistency::Linearizable).await.unwrap();
-    let node = handle.node().unwrap();
+    let node = raft_node(&handle).unwrap();
     let applied = node.registry().view().last_index();
     println!("cluster {} {applied}", node.status().cluster_id.unwrap());
     let mut orders = tokio::io::AsyncBufReadExt::lines(tokio::io::BufReader::new(tokio::io::stdin()));

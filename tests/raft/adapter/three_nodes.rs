@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use roomraft::{
     adapter::{AdapterError, Consistency, DistributedAdapter, EventFilter, EventItem, RegistryBackend},
+    internals::raft_node,
     model::{
         Epoch, Metadata, NewRoom, NewServer, RoomId, RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomTypeSpec,
         ServerEpoch, ServerId,
@@ -56,7 +57,7 @@ impl Nodes {
 
     pub(crate) fn leader(&self) -> Option<usize> {
         let leads =
-            |handle: &Arc<RaftAdapter>| handle.node().is_some_and(|node| node.status().role == RaftRole::Leader);
+            |handle: &Arc<RaftAdapter>| raft_node(&handle).is_some_and(|node| node.status().role == RaftRole::Leader);
         self.handles.iter().position(leads)
     }
 }
@@ -143,7 +144,7 @@ async fn acknowledged_writes_survive_a_full_restart() {
     let snapshot = snapshot_of(&room, 1, "seven rounds");
     third.save_snapshot(room.epoch, &snapshot).await.unwrap();
     let place = |handle: &Arc<RaftAdapter>| {
-        let node = handle.node().unwrap();
+        let node = raft_node(&handle).unwrap();
         (node.status().cluster_id, node.registry().last_applied().map(|log_id| log_id.index))
     };
     let before: Vec<_> = nodes.handles.iter().map(place).collect();
@@ -203,7 +204,8 @@ async fn late_node_catches_up_from_a_snapshot() {
             assert!(taken.unwrap().is_some());
         }
         // Either node may lead, and would send its log if it still had all of it.
-        let purged = [&first, &second].map(|handle| handle.node().unwrap().raft().metrics().borrow_watched().purged);
+        let purged =
+            [&first, &second].map(|handle| raft_node(&handle).unwrap().raft().metrics().borrow_watched().purged);
         let is_purged = purged.iter().all(|purged| purged.is_some_and(|purged| purged.index > 2));
         if is_purged { Ok(()) } else { Err(format!("purged up to {purged:?}")) }
     })
@@ -226,11 +228,11 @@ async fn disconnect_cancels_cluster_discovery() {
             let handle = Arc::clone(&handle);
             async move { handle.connect().await }
         });
-        until("it looks for its cluster", async || handle.node().map(drop).ok_or("no node yet")).await;
+        until("it looks for its cluster", async || raft_node(&handle).map(drop).ok_or("no node yet")).await;
         handle.disconnect().await.unwrap();
         let connected = connecting.await.unwrap();
         assert!(matches!(connected, Err(AdapterError::Disconnected)), "{connected:?}");
-        assert!(handle.node().is_none());
+        assert!(raft_node(&handle).is_none());
     }
     // The node has released its data directory and port.
     nodes.connect().await;

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use roomraft::{
     adapter::{Consistency, DistributedAdapter},
     clock::Clock,
-    internals::restore_backup,
+    internals::{raft_node, restore_backup},
     model::NewServer,
     quic::{ClusterSecret, ClusterSecurity},
     raft::{RaftAdapter, RaftConfig, RaftOptions, RaftRole},
@@ -16,13 +16,13 @@ use super::three_nodes::place;
 
 /// Transfers leadership to node `next`, and waits for the transfer to complete.
 async fn lead(handles: &[Arc<RaftAdapter>], next: usize) {
-    let node = handles[next].node().unwrap();
+    let node = raft_node(&handles[next]).unwrap();
     until("the other node leads", async || {
         if node.status().role == RaftRole::Leader {
             return Ok(());
         }
         for handle in handles {
-            let raft = handle.node().unwrap().raft().clone();
+            let raft = raft_node(&handle).unwrap().raft().clone();
             raft.trigger().transfer_leader(*node.raft().node_id()).await.map_err(|error| error.to_string())?;
         }
         Err(format!("{:?}", node.status()))
@@ -63,7 +63,7 @@ async fn new_leader_of_a_quiet_cluster_adds_at_most_ten_seconds_to_a_lock() {
     let handles = &nodes.handles;
     let lock = async |key| handles[0].acquire_lock(key, Duration::from_secs(40)).await.unwrap();
     assert!(lock("held").await.is_some());
-    let stamp = || handles[0].node().unwrap().registry().view().now_ms();
+    let stamp = || raft_node(&handles[0]).unwrap().registry().view().now_ms();
     let first = nodes.leader().expect("a write needs a leader");
     for step in 1..=3 {
         clock.advance(Duration::from_secs(10));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use roomraft::{
     adapter::{AdapterError, Consistency, DistributedAdapter, RegistryBackend},
-    internals::OutgoingSnapshot,
+    internals::{OutgoingSnapshot, raft_node},
     model::NewServer,
     prelude::{DistributedRoomManager, ManagerOptions},
     raft::{RaftAdapter, RaftOptions},
@@ -42,7 +42,7 @@ async fn first_format_opens_whole_with_a_dead_member() {
 
     let server = NewServer::new("new".parse().unwrap(), "127.0.0.1", 3000);
     alive[0].register_server(server).await.unwrap();
-    cluster.nodes = alive.iter().filter_map(RaftAdapter::node).collect();
+    cluster.nodes = alive.iter().filter_map(raft_node).collect();
     for (at, adapter) in alive.iter().enumerate() {
         assert_eq!(format_of(adapter).await, Format::Ninth, "the dead member may be of the last release");
         cluster.assert_saved(at).await;
@@ -50,7 +50,7 @@ async fn first_format_opens_whole_with_a_dead_member() {
 
     dead.connect().await.unwrap();
     until("the newest format", async || (format_of(dead).await == Format::NEWEST).then_some(()).ok_or(())).await;
-    cluster.nodes.extend(dead.node());
+    cluster.nodes.extend(raft_node(dead));
     cluster.assert_saved(2).await;
     join_all(adapters.iter().map(async |adapter| adapter.disconnect().await.unwrap())).await;
 }

@@ -2,7 +2,7 @@
 
 use roomraft::{
     adapter::{Consistency, DistributedAdapter},
-    internals::{KeyOrder, RoomImport, SleepRule, import_room, internal_registry},
+    internals::{RoomImport, SleepRule, import_room, internal_registry},
     model::{RoomClaim, RoomQuery, RoomTypeSpec},
     redis::RedisOptions,
 };
@@ -31,7 +31,7 @@ async fn replace(host: &Host, number: usize) {
         is_locked: false,
         may_replace: true,
     };
-    import_room(&host.adapter, import, &snapshot(&guild(number), 2), KeyOrder::Unknown).await.unwrap();
+    import_room(&host.adapter, import, &snapshot(&guild(number), 2)).await.unwrap();
 }
 
 fn for_keys(redis: &RedisServer, database: &str, pattern: &str, command: &str) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use roomraft::{
     adapter::{AdapterResult, Consistency, DistributedAdapter},
     clock::Clock,
-    internals::{MovedRooms, Sleep, raise_shards},
+    internals::{MovedRooms, Sleep, internal_registry, raise_shards},
     model::{
         NewRoom, NewServer, OrphanClaim, RoomId, RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomTypeSpec,
         ServerEpoch, ServerId,
@@ -69,7 +69,11 @@ impl Host {
     /// The room gets a timer that is due.
     pub async fn save_and_sleep(&self, room: &RoomRegistration, version: u64) {
         self.adapter.save_snapshot(room.epoch, &snapshot(&room.room_id, version)).await.unwrap();
-        self.adapter.put_to_sleep(&room.room_epoch(), version, Sleep::new(Some(1), None)).await.unwrap();
+        internal_registry(&self.adapter)
+            .unwrap()
+            .put_to_sleep(&room.room_epoch(), version, Sleep::new(Some(1), None))
+            .await
+            .unwrap();
     }
 
     pub async fn find(&self, number: usize) -> Option<RoomRegistration> {
@@ -83,8 +87,8 @@ impl Host {
     pub async fn wake_by_timer(&self, limit: u32) -> Vec<RoomRegistration> {
         let claim = OrphanClaim { claimant: self.server.clone(), room_types: vec![guild_type()], limit };
         // This finds the shards with due timers. It times out if a test pauses it.
-        let _ = self.adapter.has_orphans_for(&claim).await;
-        self.adapter.claim_due_rooms(&claim).await.unwrap()
+        let _ = internal_registry(&self.adapter).unwrap().has_orphans_for(&claim).await;
+        internal_registry(&self.adapter).unwrap().claim_due_rooms(&claim).await.unwrap()
     }
 }
 

@@ -221,7 +221,7 @@ async fn state(side: &mut Side) -> (String, Vec<RoomRegistration>) {
         },
         handle.rooms(&public, fresh),
         handle.rooms(&of_kind, fresh),
-        handle.sleeping_room_count(),
+        internal_registry(&*handle).unwrap().sleeping_room_count(),
         handle.totals(&server_ids[0]),
     )
     .unwrap();

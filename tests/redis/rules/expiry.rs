@@ -48,7 +48,7 @@ impl Host {
 
     async fn sleeping_room(&self) -> RoomEpoch {
         let room = self.saved_room().await;
-        self.adapter.put_to_sleep(&room, 1, Sleep::new(None, None)).await.unwrap();
+        internal_registry(&self.adapter).unwrap().put_to_sleep(&room, 1, Sleep::new(None, None)).await.unwrap();
         room
     }
 
@@ -78,7 +78,11 @@ async fn only_a_timer_that_is_due_first_prevents_expiry_on_redis() {
     host.declare(SleepRule::ExpireAfter(1_000)).await;
     let (due, later) = (host.saved_room().await, host.saved_room().await);
     for (room, wait_ms) in [(&due, 1_000), (&later, 1_001)] {
-        host.adapter.put_to_sleep(room, 1, Sleep::new(Some(START_MS + wait_ms), None)).await.unwrap();
+        internal_registry(&host.adapter)
+            .unwrap()
+            .put_to_sleep(room, 1, Sleep::new(Some(START_MS + wait_ms), None))
+            .await
+            .unwrap();
     }
     for _ in 0..3 {
         clock.advance(SECOND);
@@ -106,8 +110,10 @@ async fn rooms_of_an_older_release_follow_the_declared_rule_on_redis() {
     until("the index", async || Some(indexed()).filter(|count| count.trim() == "300").ok_or(())).await;
     assert!(new.has(&room).await, "the other server has declared no rule yet");
     old.adapter.unregister_server(&old.server).await.unwrap();
-    until("the expiry", async || new.adapter.sleeping_room_count().await.ok().filter(|left| *left == 0).ok_or(()))
-        .await;
+    until("the expiry", async || {
+        internal_registry(&new.adapter).unwrap().sleeping_room_count().await.ok().filter(|left| *left == 0).ok_or(())
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -132,7 +138,7 @@ async fn unused_room_that_an_older_release_put_to_sleep_is_used_after_its_wake()
     let room = NewRoom { state: RoomState::Live, ..NewRoom::new(room_type(0), RoomTypeSpec::default()) };
     let room = registry.register_unused_room(&server, room).await.unwrap().room_epoch();
     adapter.save_snapshot(room.epoch, &snapshot(&room.room_id, 1)).await.unwrap();
-    adapter.put_to_sleep(&room, 1, Sleep::new(None, None)).await.unwrap();
+    internal_registry(&adapter).unwrap().put_to_sleep(&room, 1, Sleep::new(None, None)).await.unwrap();
     let woken = adapter.claim_room(RoomClaim { claimant: server, room }).await.unwrap();
     assert!(!registry.room_details(&woken.room_id, Consistency::Local).await.unwrap().unwrap().is_unused);
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use roomraft::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter},
-    internals::Sleep,
+    internals::{Sleep, internal_registry},
     model::{
         Metadata, NewRoom, NewServer, NodeId, RoomEpoch, RoomId, RoomState, RoomType, RoomTypeSpec, SeatGrant, SeatId,
         SeatRequest, SeatTarget, ServerEpoch, TokenHash,
@@ -55,7 +55,7 @@ impl Host {
     async fn register_asleep(&self, room_type: RoomType, key: u32) -> RoomId {
         let room = self.register(room_type, RoomId::named("guild", &key.to_string()).ok()).await;
         self.adapter.save_snapshot(room.epoch, &snapshot(&room.room_id, 1)).await.unwrap();
-        self.adapter.put_to_sleep(&room, 1, Sleep::new(None, None)).await.unwrap();
+        internal_registry(&self.adapter).unwrap().put_to_sleep(&room, 1, Sleep::new(None, None)).await.unwrap();
         room.room_id
     }
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use roomraft::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter},
-    internals::{CarriedDetails, KeyOrder, RoomImport, Sleep, import_room, internal_registry},
+    internals::{CarriedDetails, RoomImport, Sleep, import_room, internal_registry},
     model::{
         Epoch, Metadata, NewRoom, NewServer, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery,
         RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomTypeSpec, RoomUpdate, SeatConfirmation, SeatGrant,
@@ -320,7 +320,7 @@ impl Side {
             may_replace,
         };
         let handle = Arc::clone(self.handle_of(server));
-        let outcome = import_room(&*handle, import, &snapshot(&room_id, version), KeyOrder::Unknown).await;
+        let outcome = import_room(&*handle, import, &snapshot(&room_id, version)).await;
         let record = handle.room(&room_id, Consistency::Linearizable).await.unwrap();
         self.describe(outcome, |side, ()| side.note(&record.unwrap()))
     }
@@ -400,7 +400,10 @@ impl Side {
                 let sleep = Sleep::new(wakes_at_ms.map(|ms| START_MS + ms), None);
                 let outcome = async {
                     handle.save_snapshot(room.epoch, &snapshot(&room.room_id, version)).await?;
-                    handle.put_to_sleep(&room, version - u64::from(is_outdated), sleep).await
+                    internal_registry(&*handle)
+                        .unwrap()
+                        .put_to_sleep(&room, version - u64::from(is_outdated), sleep)
+                        .await
                 };
                 let outcome = outcome.await;
                 self.describe(outcome, |_, ()| "asleep".to_owned())
@@ -421,7 +424,7 @@ impl Side {
                 self.run_on_owner(&Step::ClaimOrphans { server, stale: false, types, limit: 5 }).await?;
                 let room_types = specs(types).into_keys().collect();
                 let claim = OrphanClaim { claimant: self.server(server, false), room_types, limit: 5 };
-                let outcome = self.handle_of(server).claim_due_rooms(&claim).await;
+                let outcome = internal_registry(&**self.handle_of(server)).unwrap().claim_due_rooms(&claim).await;
                 self.describe(outcome, |side, rooms| rooms.iter().map(|room| side.note(room)).collect())
             }
             _ => unreachable!("another kind of step"),

@@ -5,7 +5,12 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use rand::{Rng, rngs::StdRng};
-use roomraft::{clock::Clock, internals::shifted, quic::ClusterSecret, registry::Registry};
+use roomraft::{
+    clock::Clock,
+    internals::{raft_node, shifted},
+    quic::ClusterSecret,
+    registry::Registry,
+};
 use tokio::{
     runtime::Runtime,
     time::{Instant, advance, sleep_until},
@@ -128,7 +133,7 @@ impl Node {
 
     /// Returns the node's copy of the registry, or `None` unless the node is a running cluster member.
     pub(crate) fn registry(&self) -> Option<Registry> {
-        let node = self.server()?.adapter.node()?;
+        let node = raft_node(&self.server()?.adapter)?;
         Some(node.registry().view())
     }
 
@@ -211,7 +216,7 @@ impl Node {
         (process.passed_ms, self.ran_ms) = (due, now_ms);
         let until = process.origin + Duration::from_millis(due);
         process.runtime.block_on(async { sleep_until(until).await });
-        if let Some(node_id) = process.server.adapter.node().map(|node| node.proposer().node)
+        if let Some(node_id) = raft_node(&process.server.adapter).map(|node| node.proposer().node)
             && self.raft_id.replace(node_id).is_some_and(|before| before != node_id)
         {
             self.common.world.fail(&format!("s{} took its intact data directory for outdated", self.number));

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use roomraft::{
     adapter::{AdapterError, DistributedAdapter, EventFilter, EventItem},
     clock::Clock,
-    internals::{Attribute, Endpoint, Identity, Partners, QueueEntrance, RaftNode, unsaved_rooms},
+    internals::{Attribute, Endpoint, Identity, Partners, QueueEntrance, RaftNode, raft_node, unsaved_rooms},
     model::{DistributedEvent, EventKind, EventPayload, Metadata, NodeId, RoomId, ServerId},
     quic::ClusterSecurity,
     raft::{RaftAdapter, RaftConfig, RaftOptions, SnapshotLimits},
@@ -159,7 +159,7 @@ impl Server {
                 // Ignore errors: lease expiry cleans up after an incomplete stop.
                 let _ = self.manager.stop(true).await;
                 if let Some(partners) = &self.partners { partners.close(); }
-                *self.stopping_node.lock() = self.adapter.node();
+                *self.stopping_node.lock() = raft_node(&self.adapter);
                 let _ = self.adapter.disconnect().await;
                 self.stopping_node.lock().take();
                 self.world.rules(|rules| rules.stops.stopped(self.node, unsaved_rooms(&self.manager)));
@@ -190,7 +190,7 @@ impl Server {
 
     /// Returns the Raft node for as long as it may apply commands.
     pub(crate) fn raft_node(&self) -> Option<RaftNode> {
-        self.adapter.node().or_else(|| self.stopping_node.lock().clone())
+        raft_node(&self.adapter).or_else(|| self.stopping_node.lock().clone())
     }
 
     /// Whether the server is expected to keep its lease. A server that is stopping runs on after its log has failed.

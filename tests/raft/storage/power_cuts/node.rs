@@ -10,6 +10,7 @@ use std::{
 
 use roomraft::{
     adapter::{Consistency, DistributedAdapter},
+    internals::raft_node,
     model::{LockToken, ServerId},
     quic::{ClusterSecret, ClusterSecurity},
     raft::{RaftAdapter, RaftConfig, RaftOptions},
@@ -64,7 +65,7 @@ pub(crate) async fn run(folder: &Path) {
 }
 
 fn cluster(node: &RaftAdapter) -> String {
-    node.node().expect("connected").status().cluster_id.expect("a cluster")
+    raft_node(&node).expect("connected").status().cluster_id.expect("a cluster")
 }
 
 /// Runs a node on an empty disk and records its system calls.
@@ -109,7 +110,7 @@ impl Moment for NodeMoment<'_> {
             node.servers(Consistency::Linearizable).await
         });
         started.await.map_err(|_| "it does not become ready")?.map_err(|error| error.to_string())?;
-        let registry = node.node().expect("connected").registry().view();
+        let registry = raft_node(&node).expect("connected").registry().view();
         let missing = self.said.iter().find(|said| match said {
             Report::Cluster(name) => *name != cluster(&node),
             Report::Granted { key, token } => registry.lock(key).is_none_or(|lock| lock.token != *token),
