@@ -93,11 +93,16 @@ impl Room for Match {
     }
 }
 
+async fn play(format: Format) -> (bool, bool) {
+    let backend = Arc::new(Logged::default());
+    backend.propose(Operation::RaiseFormat(format)).await.unwrap();
+    play_on(&backend).await
+}
+
 /// Ends a match, whose result must reach its service. Returns whether the log got an internal operation, and whether
 /// the server warned.
-async fn play(format: Format) -> (bool, bool) {
-    let (log, backend) = (Captured::start(), Arc::new(Logged::default()));
-    backend.propose(Operation::RaiseFormat(format)).await.unwrap();
+async fn play_on(backend: &Arc<Logged>) -> (bool, bool) {
+    let log = Captured::start();
     let manager = DistributedRoomManager::new(backend.clone(), ManagerOptions::default());
     let (written, mut rows) = mpsc::unbounded_channel();
     manager.define("match", Match::CONFIG, hosted::<Match>).unwrap();
@@ -119,4 +124,12 @@ async fn own_backend_stores_requests_to_services() {
 #[tokio::test(start_paused = true)]
 async fn log_stays_readable_for_the_last_release_until_the_format_is_raised() {
     assert_eq!(play(Format::Ninth).await, (false, true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn backend_that_never_raises_the_format_gets_that_of_the_last_release() {
+    let backend = Arc::new(Logged::default());
+    assert_eq!(play_on(&backend).await, (false, true));
+    assert_eq!(backend.registry.lock().format(), Format::Ninth);
+    assert!(backend.log.lock()[0].contains("RaiseFormat"), "no command runs under older rules");
 }
