@@ -2,7 +2,6 @@
 
 use std::{
     collections::HashMap,
-    fmt,
     net::SocketAddr,
     sync::{Arc, OnceLock},
 };
@@ -78,12 +77,6 @@ pub(crate) struct Hooks {
     pub on_connect: Option<Arc<dyn Fn(ConnectionInfo) + Send + Sync>>,
     /// Called when a WebSocket has ended.
     pub on_disconnect: Option<Arc<dyn Fn(ConnectionInfo) + Send + Sync>>,
-}
-
-impl fmt::Debug for Hooks {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Hooks").finish_non_exhaustive()
-    }
 }
 
 /// A player's open WebSocket.

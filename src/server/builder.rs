@@ -231,16 +231,19 @@ impl ServerBuilder {
     async fn build_parts(self) -> Result<Parts, ServerError> {
         let config = self.gateway;
         let has_tls = config.tls.is_some();
-        let bound = if self.listens { Gateway::bind(config).await? } else { BoundGateway::without_listener(config) };
-        let bound = bound.with_rooms_per_address(self.rooms_per_address).with_files(self.files);
-        let address = bound.address();
+        let leaves_first = config.duplicate_join_policy == DuplicateJoinPolicy::AutoLeave;
+        let mut bound =
+            if self.listens { Gateway::bind(config).await? } else { BoundGateway::without_listener(config) };
+        bound.rooms_per_address = self.rooms_per_address;
+        bound.files = self.files;
+        let address = bound.address;
         let adapter = self.adapter.unwrap_or_else(|| Arc::new(MemoryAdapter::default()));
         let mut options = self.options;
         let is_public = !options.server_address.is_empty();
         let relay_start = self.relay.as_ref().map(|relay| RelayStart {
             listen: relay.listen,
             towards: self.relay_towards,
-            leaves_first: bound.leaves_first(),
+            leaves_first,
             fast_failover: self.fast_failover,
         });
         let relay = self.relay.map(|relay| Relay::bind(&relay, &options.server_id, is_public)).transpose()?;
@@ -258,6 +261,7 @@ impl ServerBuilder {
         if options.server_address.is_empty() {
             options.server_address = public_host(address.ip(), has_tls);
         }
+        bound.relay.clone_from(&relay);
         let manager = DistributedRoomManager::new(adapter, options);
         manager.set_overload_policy(OverloadPolicy::Move);
         Ok(Parts {
@@ -268,8 +272,8 @@ impl ServerBuilder {
             hooks: self.hooks,
             routes: Mutex::default(),
             saved_checks: Mutex::default(),
-            queues: bound.queues(),
-            gateway: Mutex::new(GatewayState::Bound(Box::new(bound.relaying(relay.clone())))),
+            queues: bound.queues.clone(),
+            gateway: Mutex::new(GatewayState::Bound(Box::new(bound))),
             relay,
             relay_start: tokio::sync::Mutex::new(relay_start),
             stopping: CancellationToken::new(),
