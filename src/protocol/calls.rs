@@ -274,15 +274,6 @@ pub(crate) struct RedirectMessage {
     pub session_token: Option<String>,
 }
 
-impl std::fmt::Debug for RedirectMessage {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RedirectMessage")
-            .field("address", &self.address)
-            .field("room_id", &self.room_id)
-            .finish_non_exhaustive()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
