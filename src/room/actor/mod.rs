@@ -626,7 +626,7 @@ impl RoomActor {
             Effect::Report(_, error) => self.check(Err(error)).await,
             Effect::SaveAgain => Box::pin(self.save_again()).await,
             Effect::Copy => self.copy_soon(),
-            Effect::Inspect(reply) => _ = reply.send(self.inspect()),
+            Effect::Inspect(reply) => _ = reply.send(self.next_snapshot()),
             output => self.gate.add(output),
         }
     }

@@ -94,11 +94,6 @@ impl RoomActor {
         }
     }
 
-    /// Returns the snapshot that a save would write, even if no backend would accept it.
-    pub(in crate::room::actor) fn inspect(&self) -> Result<RawSnapshot, RoomError> {
-        self.next_snapshot()
-    }
-
     pub(in crate::room::actor) fn snapshot_of(&self, state: serde_json::Value) -> RoomSnapshot {
         let core = self.core();
         RoomSnapshot {
@@ -171,8 +166,9 @@ impl RoomActor {
         }
     }
 
-    /// Calls the room's `save` hook. The version is set because it counts towards the size.
-    pub(super) fn next_snapshot(&self) -> Result<RawSnapshot, RoomError> {
+    /// Calls the room's `save` hook. Returns the snapshot even if no backend would accept it. The version is set
+    /// because it counts towards the size.
+    pub(in crate::room::actor) fn next_snapshot(&self) -> Result<RawSnapshot, RoomError> {
         let state = self.call_save(|| self.room.save_text(&self.context))?;
         Ok(RawSnapshot { version: self.context.saves.version() + 1, ..snapshot(self.core(), state)? })
     }
