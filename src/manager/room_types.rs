@@ -35,10 +35,6 @@ impl Definition {
         self.sleep_rule.get().is_some_and(|rule| *rule != SleepRule::StayAwake)
     }
 
-    pub(super) fn is_known_to_stay_awake(&self) -> bool {
-        self.sleep_rule.get() == Some(&SleepRule::StayAwake)
-    }
-
     /// Whether rooms of this type can sleep. True while the rule is unknown: a claimed room may still wait for its
     /// start.
     pub(super) fn may_sleep(&self) -> bool {

@@ -88,10 +88,7 @@ impl Hosting {
 
     fn is_kept(&self, room: &RoomHandle) -> bool {
         let room_type = &room.core().saved_type;
-        // The rule is unknown while the type's first room waits for its start.
-        let is_saved = room.core().saved_version() > 0;
-        let definition = self.local.types.definition(room_type);
-        let sleeps = definition.is_some_and(|of| of.may_sleep() || (is_saved && !of.is_known_to_stay_awake()));
+        let sleeps = self.local.types.definition(room_type).is_some_and(|of| of.may_sleep());
         sleeps || room_type.kind().has_fixed_id() || !room.core().config.auto_dispose
     }
 
