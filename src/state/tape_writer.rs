@@ -127,12 +127,6 @@ impl Open<'_> {
     }
 
     #[inline]
-    fn pair(&mut self, key: &'static str, value: &(impl Serialize + ?Sized)) -> Result<(), Unwritable> {
-        self.tape.push(Node::Name(key));
-        self.item(value)
-    }
-
-    #[inline]
     fn close(self, node: fn(u32, u32) -> Node) {
         let nodes = place(self.tape.nodes.len() - self.start - 1);
         if let Some(start) = self.tape.nodes.get_mut(self.start) {
@@ -355,54 +349,35 @@ impl<'a> Serializer for &'a mut Tape {
     }
 }
 
-/// Implements the serde traits for sequences and tuples.
-macro_rules! lists {
-    ($($kind:ident: $method:ident),* $(,)?) => {
+/// Implements the serde traits for sequences, tuples and structs.
+macro_rules! compounds {
+    ($($kind:ident: $method:ident($($key:ident)?), $close:ident;)*) => {
         $(impl $kind for Open<'_> {
             type Ok = ();
             type Error = Unwritable;
 
-            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Unwritable> {
+            fn $method<T: Serialize + ?Sized>(&mut self, $($key: &'static str,)? value: &T) -> Result<(), Unwritable> {
+                $(self.tape.push(Node::Name($key));)?
                 self.item(value)
             }
 
             #[inline]
             fn end(self) -> Result<(), Unwritable> {
-                self.close_list();
+                self.$close();
                 Ok(())
             }
         })*
     };
 }
 
-lists! {
-    SerializeSeq: serialize_element,
-    SerializeTuple: serialize_element,
-    SerializeTupleStruct: serialize_field,
-    SerializeTupleVariant: serialize_field,
+compounds! {
+    SerializeSeq: serialize_element(), close_list;
+    SerializeTuple: serialize_element(), close_list;
+    SerializeTupleStruct: serialize_field(), close_list;
+    SerializeTupleVariant: serialize_field(), close_list;
+    SerializeStruct: serialize_field(key), close_object;
+    SerializeStructVariant: serialize_field(key), close_object;
 }
-
-/// Implements the serde traits for structs and struct variants.
-macro_rules! objects {
-    ($($kind:ident),* $(,)?) => {
-        $(impl $kind for Open<'_> {
-            type Ok = ();
-            type Error = Unwritable;
-
-            fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Result<(), Unwritable> {
-                self.pair(key, value)
-            }
-
-            #[inline]
-            fn end(self) -> Result<(), Unwritable> {
-                self.close_object();
-                Ok(())
-            }
-        })*
-    };
-}
-
-objects! { SerializeStruct, SerializeStructVariant }
 
 impl SerializeMap for Open<'_> {
     type Ok = ();
