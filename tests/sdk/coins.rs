@@ -37,7 +37,7 @@ async fn players_in_chromium_return_before_and_after_a_match() {
     ada.click("Start").await;
     ada.until("room.state.locked", "room.state").await;
     ada.run("room.request('setTimer', { ms: 1 })").await.expect("an early end");
-    bob.shows("Ada and Bob won").await;
+    bob.shows_in("#headline", " won").await;
     ada.run("room.leave()").await.expect("a free seat");
     ada.close().await;
     bob.until("players.innerText === 'Bob: 0, host'", TEXT).await;

@@ -1,4 +1,6 @@
 //! Tests what an operator does on the web page: its search, its pages, its dialogs and its buttons.
+//!
+//! The button Crash is in `dev.rs`.
 
 use std::{fs, path::Path};
 
@@ -8,7 +10,7 @@ use test_support::{
     manual::snippet,
     player::{CallError, Place, Player},
     ports::free_address,
-    process::Node,
+    process::{Cluster, Node},
     redis::RedisServer,
     wait::until,
 };
@@ -49,7 +51,7 @@ async fn operator_in_chromium_kicks_bans_and_disposes_behind_a_proxy() {
     let (question, result) = (format!("Ban {GUEST_ID} for an hour?"), format!("Banned {GUEST_ID} for an hour."));
     order(&mut page, "Ban for an hour", &question, &result).await;
     let refusal = join_guild(&node).await.err().expect("a ban");
-    assert!(format!("{refusal:?}").contains("ban"), "{refusal:?}");
+    assert_eq!(refusal.code(), "UNAUTHORIZED");
 
     order(&mut page, "Dispose", "Dispose of", "Disposed of").await;
     page.until("/This room has ended.\\s+Close/.test(room.innerText)", TEXT).await;
@@ -104,17 +106,21 @@ async fn operator_in_chromium_finds_reads_and_selects_rooms() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn operator_in_chromium_crashes_a_room_and_retries_its_restore() {
-    let folder = tempfile::tempdir().expect("a throwaway folder");
+async fn operator_in_chromium_retries_a_failed_restore() {
+    let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1"]);
     let script = "export default { onJoin: (room) => room.save(), onRestore() { throw new Error('cursed') } }";
-    let node = start(Node::dev(folder.path()), folder.path(), script).await;
+    let node = cluster.nodes.remove(0).with_variable("ROOMRAFT_OPS_TOKEN", "sesame");
+    let mut node = start(node, cluster.folder.path(), script).await;
     let (_player, place) = Player::join(&node.gateway, "game").await.expect("a seat");
     until("a snapshot", async || node.snapshot_version(&place.room_id).await).await;
+    node.kill();
+    node.start();
     let browser = Browser::start();
+    node.ready().await;
     let mut page = browser.open(&format!("http://{}/", node.ops)).await;
+    page.fill("#token", "sesame").await;
 
     page.click(&place.room_id).await;
-    page.click("Crash").await;
     page.shows_in("#room-problem", "cursed").await;
     page.click("Retry restore").await;
     page.shows_in("#notice", "The restore is tried again now.").await;

@@ -79,7 +79,7 @@ async fn guests_in_chromium_play_a_ranked_duel_on_plain_http() {
     node.kill();
     bob.shows("Reconnecting …").await;
     bob.speed_up(100).await;
-    bob.shows("There is no connection to the server.").await;
+    bob.shows_in("#news", "You are offline.").await;
     bob.shows_in("#return", "Return").await;
 
     let mut image = Cluster::new(1, &["--adapter", "memory"]);

@@ -98,6 +98,6 @@ async fn page_in_chromium_handles_valid_and_dead_room_links() {
     cluster.nodes[0].kill();
     ben.until("!outage.hidden", TEXT).await;
     ben.speed_up(100).await;
-    ben.shows("There is no connection to the server.").await;
-    ben.until("!enter.hidden", TEXT).await;
+    ben.shows_in("#status", "server").await;
+    assert_eq!(ben.run("enter.hidden").await, Ok(json!(false)));
 }

@@ -59,7 +59,7 @@ async function resumeDuel() {
   try {
     return await client.reconnect<"duel">(localStorage.duel)
   } catch (error) {
-    if (["CONNECTION_CLOSED", "TIMEOUT", "UNAVAILABLE", "RATE_LIMITED"].includes((error as RoomraftError).code)) throw error
+    if (isOffline(error as RoomraftError)) throw error
     delete localStorage.duel
     setText("news", "Your last duel has ended.")
   }
@@ -105,7 +105,7 @@ async function offerReturn(error: RoomraftError) {
   const hasMoved = error.reason === "replaced"
   if (hasMoved) tabs.postMessage("moved")
   setText("notice", "")
-  setText("news", hasMoved ? "The game has moved to your other tab." : error.message)
+  setText("news", hasMoved ? "The game has moved to your other tab." : isOffline(error) ? "You are offline." : error.message)
   await showUntil("return", clickOn("return"))
   setText("news", "")
 }
@@ -116,6 +116,10 @@ async function untilLeft(room: Pick<Room, "onStatus">) {
   const reason = await new Promise<RoomraftError | undefined>((resolve) => room.onStatus((status, { error }) => status === "left" && resolve(error)))
   hideStatus()
   return reason
+}
+
+function isOffline({ code }: RoomraftError) {
+  return ["CONNECTION_CLOSED", "TIMEOUT", "UNAVAILABLE", "RATE_LIMITED"].includes(code)
 }
 
 function showError(error: Error) {
