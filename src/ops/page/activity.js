@@ -28,7 +28,7 @@ export function showEvents(events) {
 }
 
 const CHARTS = /** @type {[string, string, string][]} */ ([
-  ["connections", "players connected", ""], ["joins", "joins a second", ""], ["joinMs", "join latency", " ms"],
+  ["connections", "connections open", ""], ["joins", "joins a second", ""], ["joinMs", "join latency", " ms"],
   ["messages", "messages a second", ""], ["commitMs", "commit latency", " ms"],
 ]);
 

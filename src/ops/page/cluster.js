@@ -100,7 +100,7 @@ function showServers(status) {
       make("td", lastSeen(state), state === "online" ? "" : state === "unreachable" ? "bad" : "warn"),
       make("td", `${server.roomCount} of ${server.capacity}`),
       make("td", server.playerCount),
-      ...loadCells(server.metadata.$load),
+      ...loadCells(state === "unreachable" ? undefined : server.metadata.$load),
       make("td", `${server.address}:${server.port}`),
       make("td", id === status.server_id && token.value && !status.dev ? button("Drain", drain) : ""),
     ];
