@@ -12,7 +12,7 @@ use axum::{
     response::Response,
 };
 
-use super::{OpsState, admin::Caller, failure, hosts, page, token::authorize};
+use super::{OpsState, admin::Caller, failure, hosts, token::authorize};
 
 /// The routes that name no room and no player, besides the files of the page.
 const OPEN: [&str; 5] = ["/", "/healthz", "/readyz", "/metrics", "/roomraft/openapi.json"];
@@ -46,7 +46,7 @@ fn refusal(state: &OpsState, request: &Request) -> Option<(StatusCode, String)> 
     // Each `POST` checks the token itself, and logs a refusal. Under `dev` it does not.
     let checks_itself = request.method() == Method::POST && !state.manager.is_dev();
     let path = request.uri().path();
-    let may_pass = checks_itself || OPEN.contains(&path) || page::is_file(path) || is_from_this_machine(request);
+    let may_pass = checks_itself || OPEN.contains(&path) || path.starts_with("/page/") || is_from_this_machine(request);
     (!may_pass).then(|| (status, problem.to_owned()))
 }
 

@@ -58,8 +58,9 @@ use self::{
 const ANSWER_TIME: Duration = Duration::from_secs(10);
 
 fn router(state: OpsState, journal: Arc<Journal>, history: Arc<History>) -> Router {
-    page::files()
+    Router::new()
         .route("/", get(page::index))
+        .route("/page/{file}", get(page::part))
         .route("/events", get(|| async move { Json(json!({ "events": journal.entries() })) }))
         .route("/history", get(|| async move { Json(history.to_json()) }))
         .route("/healthz", get(|| async { Json(json!({ "healthy": true })) }))

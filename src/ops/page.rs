@@ -3,32 +3,30 @@
 //! Clients that do not request HTML get a list of the routes.
 
 use axum::{
-    Router,
-    extract::State,
-    http::{HeaderMap, header},
+    extract::{Path, State},
+    http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
-    routing::get,
 };
 
-use super::OpsState;
+use super::{OpsState, failure};
 
 /// Content security policy: allows only same-origin resources and requests, and forbids framing.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
-/// The path, type and content of each file that the page loads.
+/// The name, type and content of each file that the page loads.
 const FILES: [(&str, &str, &str); 10] = [
-    ("/page/page.css", "text/css; charset=utf-8", include_str!("page/page.css")),
-    ("/page/page.js", SCRIPT, include_str!("page/page.js")),
-    ("/page/activity.js", SCRIPT, include_str!("page/activity.js")),
-    ("/page/cluster.js", SCRIPT, include_str!("page/cluster.js")),
-    ("/page/dom.js", SCRIPT, include_str!("page/dom.js")),
-    ("/page/node.js", SCRIPT, include_str!("page/node.js")),
-    ("/page/orders.js", SCRIPT, include_str!("page/orders.js")),
-    ("/page/room_dialog.js", SCRIPT, include_str!("page/room_dialog.js")),
-    ("/page/rooms.js", SCRIPT, include_str!("page/rooms.js")),
-    ("/page/words.js", SCRIPT, include_str!("page/words.js")),
+    ("page.css", "text/css; charset=utf-8", include_str!("page/page.css")),
+    ("page.js", SCRIPT, include_str!("page/page.js")),
+    ("activity.js", SCRIPT, include_str!("page/activity.js")),
+    ("cluster.js", SCRIPT, include_str!("page/cluster.js")),
+    ("dom.js", SCRIPT, include_str!("page/dom.js")),
+    ("node.js", SCRIPT, include_str!("page/node.js")),
+    ("orders.js", SCRIPT, include_str!("page/orders.js")),
+    ("room_dialog.js", SCRIPT, include_str!("page/room_dialog.js")),
+    ("rooms.js", SCRIPT, include_str!("page/rooms.js")),
+    ("words.js", SCRIPT, include_str!("page/words.js")),
 ];
 
 pub(super) async fn index(State(state): State<OpsState>, headers: HeaderMap) -> Response {
@@ -44,14 +42,11 @@ pub(super) async fn index(State(state): State<OpsState>, headers: HeaderMap) -> 
     .into_response()
 }
 
-pub(super) fn files() -> Router<OpsState> {
-    FILES.into_iter().fold(Router::new(), |router, (path, kind, content)| {
-        router.route(path, get(move || async move { file(kind, content) }))
-    })
-}
-
-pub(super) fn is_file(path: &str) -> bool {
-    FILES.iter().any(|(known, ..)| *known == path)
+pub(super) async fn part(Path(name): Path<String>) -> Response {
+    match FILES.into_iter().find(|(known, ..)| *known == name) {
+        Some((_, kind, content)) => file(kind, content),
+        None => failure(StatusCode::NOT_FOUND, "the page has no such file"),
+    }
 }
 
 fn file(kind: &'static str, content: &'static str) -> Response {
