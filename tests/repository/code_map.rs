@@ -176,7 +176,7 @@ fn files_have_no_import_cycles() {
         paths.retain(|path| path.last().is_none_or(|name| !adds_methods(&text, name)));
         // These types are recursive: a player sends effects, and the work in an effect names the player that caused it.
         paths.retain(|path| module != &["room", "work"] || path != &["room", "faults", "blame", "Cause"]);
-        paths.retain(|path| module != &["room"] || path[0] != "manager");
+        paths.retain(|path| module != &["room"] || path.first().is_none_or(|first| first != "manager"));
         let used = paths.iter().filter_map(file_of).map(|(used, _)| used);
         imports.insert(module, used.filter(|used| !module.starts_with(used) && !used.starts_with(module)).collect());
     }
