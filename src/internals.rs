@@ -32,6 +32,10 @@ pub use crate::{
         idempotency::KeyEntry,
         import::RoomImport,
         internal::{InternalOperation, StoreQuota},
+        limits::{
+            CANDIDATES_MAX, LOCK_KEY_BYTES_MAX, MAX_PLAYERS_MAX, METADATA_BYTES_MAX, OPTIONS_BYTES_MAX, RELEASES_MAX,
+            SNAPSHOT_BYTES_MAX,
+        },
         probation::Verdict,
         service_call::{BacklogSummary, CallChange, CallContent, CallPlaces, CallUpdate, ServiceCall, StoredCall},
         sleep_rules::SleepRule,

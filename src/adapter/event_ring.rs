@@ -8,7 +8,7 @@ use crate::model::{DistributedEvent, EventPayload, Revision};
 
 /// Approximate size limit of the event buffer in bytes. Above the limit, the oldest events are dropped. A single event
 /// may exceed it.
-pub const EVENT_BYTES_KEPT: usize = 64 * 1024 * 1024;
+pub(super) const EVENT_BYTES_KEPT: usize = 64 * 1024 * 1024;
 
 #[derive(Debug)]
 pub(super) struct Ring {

@@ -16,7 +16,7 @@ use super::{
 use crate::model::{DistributedEvent, EventKind, Revision};
 
 /// How many events are kept for slow subscribers.
-pub const EVENTS_KEPT: usize = 65_536;
+const EVENTS_KEPT: usize = 65_536;
 
 /// Which events a subscriber wants.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -311,7 +311,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::{adapter::EVENT_BYTES_KEPT, model::EventPayload};
+    use crate::{adapter::event_ring::EVENT_BYTES_KEPT, model::EventPayload};
 
     fn event(index: u64) -> DistributedEvent {
         DistributedEvent {

@@ -26,6 +26,7 @@ pub struct RoundTrips(BTreeMap<String, f64>);
 
 /// Why round trips are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum InvalidRoundTrips {
     /// There are more than 64 entries.
     #[error("{0} round trips are too many: give those of the {ROUND_TRIPS_MAX} nearest servers at most")]

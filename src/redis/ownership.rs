@@ -21,7 +21,10 @@ use crate::{
     model::{
         OrphanClaim, RoomClaim, RoomId, RoomOffer, RoomRegistration, RoomType, ServerEpoch, ServerId, ServerStatus,
     },
-    registry::{CLAIMED_ROOMS_MAX, Rejection, SHARE_MS, limits},
+    registry::{
+        Rejection, SHARE_MS,
+        limits::{self, CLAIMED_ROOMS_MAX},
+    },
     util::{gather::Gather, task::join_all},
 };
 

@@ -56,6 +56,7 @@ impl fmt::Display for Command {
 
 /// A change to the registry. Each variant documents the [`Reply`](super::Reply) that it returns on success.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Operation {
     /// Only runs the expiry step that precedes every command. The step removes whatever has expired: locks, seats,
     /// offers, parked rooms and offline servers. Returns `Done`.

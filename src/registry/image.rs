@@ -28,6 +28,7 @@ use crate::{
 
 /// The type of a record, which determines its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum RecordKind {
     /// Cluster time and the newest command's index; one record, with an empty key. The built-in backends also keep
     /// requests to services, idempotency keys and endings under this kind, keyed by their ids.
@@ -57,6 +58,7 @@ pub struct Record {
 
 /// An error while restoring a registry from records.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum ImageError {
     /// There is no header.
     #[error("the image has no header: it is incomplete")]

@@ -24,7 +24,7 @@ pub const CANDIDATES_MAX: usize = 8;
 /// Maximum seat releases per command.
 pub const RELEASES_MAX: usize = 4096;
 /// Maximum number of orphaned rooms that one command can claim. The caller repeats the command to get more.
-pub const CLAIMED_ROOMS_MAX: usize = 256;
+pub(crate) const CLAIMED_ROOMS_MAX: usize = 256;
 /// The largest snapshot that any configuration allows, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = 16 * 1024 * 1024;
 

@@ -65,10 +65,7 @@ pub(crate) use failures::{ATTEMPTS_MAX, REPAIRED_GRACE_MS, may_restore, may_try}
 pub use format::Format;
 pub use image::{ImageError, Record, RecordKind};
 use imbl::{OrdMap, OrdSet};
-pub use limits::{
-    CANDIDATES_MAX, CLAIMED_ROOMS_MAX, LOCK_KEY_BYTES_MAX, MAX_PLAYERS_MAX, METADATA_BYTES_MAX, OPTIONS_BYTES_MAX,
-    RELEASES_MAX, SNAPSHOT_BYTES_MAX,
-};
+pub(crate) use limits::{METADATA_BYTES_MAX, OPTIONS_BYTES_MAX, SNAPSHOT_BYTES_MAX};
 pub(crate) use offers::MOVE_GRACE_MS;
 pub(crate) use quota::StoreLevel;
 pub use records::{LockRecord, SnapshotMeta};

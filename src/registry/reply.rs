@@ -10,6 +10,7 @@ use crate::model::{DistributedEvent, Epoch, LockToken, RoomId, RoomRegistration,
 
 /// The outcome of one command, as its caller gets it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Reply {
     /// The operation succeeded and has no result.
     Done,
@@ -34,6 +35,7 @@ pub enum Reply {
 
 /// The key of a record that a command changed; its new content is read from the registry.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
 pub enum Change {
     /// A server was added, changed or removed.
     Server(ServerId),
@@ -65,6 +67,7 @@ pub enum Change {
 
 /// The full result of applying one command.
 #[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
 pub struct Applied {
     /// The reply to send to the caller.
     pub reply: Reply,

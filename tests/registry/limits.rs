@@ -1,11 +1,12 @@
 //! Boundary tests of the registry's limits.
 
 use roomraft::{
-    model::{Metadata, SeatRelease, SeatTarget},
-    registry::{
-        CANDIDATES_MAX, LOCK_KEY_BYTES_MAX, MAX_PLAYERS_MAX, METADATA_BYTES_MAX, OPTIONS_BYTES_MAX, Operation,
-        RELEASES_MAX, Rejection, Reply, SNAPSHOT_BYTES_MAX,
+    internals::{
+        CANDIDATES_MAX, LOCK_KEY_BYTES_MAX, MAX_PLAYERS_MAX, METADATA_BYTES_MAX, OPTIONS_BYTES_MAX, RELEASES_MAX,
+        SNAPSHOT_BYTES_MAX,
     },
+    model::{Metadata, SeatRelease, SeatTarget},
+    registry::{Operation, Rejection, Reply},
 };
 
 use crate::support::{World, new_room, new_server, rejected, room_id, room_type};

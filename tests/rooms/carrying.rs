@@ -35,12 +35,12 @@ async fn room_moved_to_another_backend_keeps_its_id_state_and_metadata() {
     let sorted = |mut done: CarriedOver| {
         done.carried.sort_unstable();
         done.present.sort_unstable();
-        done
+        (done.carried, done.present)
     };
     let done = sorted(carry_over(&*old, &*new).await.expect("both are there"));
-    assert_eq!(done, CarriedOver { carried: expected.clone(), present: Vec::new() });
+    assert_eq!(done, (expected.clone(), Vec::new()));
     let again = sorted(carry_over(&*old, &*new).await.expect("both are there"));
-    assert_eq!(again, CarriedOver { carried: Vec::new(), present: expected.clone() });
+    assert_eq!(again, (Vec::new(), expected.clone()));
     assert_eq!(
         new.load_snapshot(&room_id).await.expect("connected").map(|snapshot| snapshot.state),
         Some(json!({ "written": "kept" })),

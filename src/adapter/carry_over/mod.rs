@@ -21,6 +21,7 @@ use crate::{model::RoomId, registry::Rejection};
 
 /// The result of [`carry_over`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct CarriedOver {
     /// Rooms that were copied.
     pub carried: Vec<RoomId>,
