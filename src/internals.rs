@@ -49,9 +49,9 @@ use crate::{clock::Clock, model::RoomId, registry::Registry};
 pub use crate::{
     matchmaking::entrance::{QueueEntrance, Search},
     ops::{
+        cluster_status::ClusterStatus,
         listener::OpsListener,
         state::{NodeControl, NodeView, OpsState},
-        status::ClusterStatus,
     },
     partners::{Attribute, Kind, Listener, Partner, Partners, Socket, Tcp},
 };

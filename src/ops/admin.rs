@@ -19,7 +19,6 @@ use super::{
     audit::{Audit, Outcome},
     backlog, failure, room_files, rooms,
     route_names::{ACTIONS, names},
-    token::authorize_operator,
     tolerance::warning_without,
 };
 use crate::{
@@ -89,7 +88,7 @@ pub(super) async fn admin(
         ban_ms: details.ban_ms,
         outcome: Outcome::Interrupted,
     };
-    let authorized = authorize_operator(&state, &headers).map_err(|(status, problem)| {
+    let authorized = state.authorize_operator(&headers).map_err(|(status, problem)| {
         ::metrics::counter!("roomraft_ops_refused_total").increment(1);
         (status, problem.to_owned())
     });

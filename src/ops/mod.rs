@@ -12,6 +12,7 @@ mod admin;
 mod audit;
 mod backend;
 mod backlog;
+pub(crate) mod cluster_status;
 mod history;
 mod hosts;
 mod journal;
@@ -25,7 +26,7 @@ mod rooms;
 mod route_names;
 mod script_figures;
 pub(crate) mod state;
-pub(crate) mod status;
+mod status;
 mod token;
 mod tolerance;
 
@@ -42,10 +43,10 @@ use axum::{
 use serde_json::json;
 use tower_http::timeout::TimeoutLayer;
 
+pub(crate) use cluster_status::ClusterStatus;
 pub(crate) use listener::OpsListener;
 pub(crate) use metrics::install_metrics;
 pub(crate) use state::{NodeControl, NodeView, OpsState};
-pub(crate) use status::ClusterStatus;
 pub use token::OpsToken;
 
 use self::{

@@ -3,10 +3,11 @@
 use std::{io, sync::Arc};
 
 use async_trait::async_trait;
+use axum::http::{HeaderMap, StatusCode};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::{OpsToken, status::ClusterStatus};
+use super::{ClusterStatus, OpsToken, token};
 use crate::{manager::DistributedRoomManager, room::DrainReport};
 
 /// Provides the node's local state, which is not in the registry.
@@ -68,6 +69,16 @@ pub struct OpsState {
     pub backend_key: Option<OpsToken>,
     /// Host names that the listener accepts, besides IP addresses and `localhost`.
     pub hosts: Vec<String>,
+}
+
+impl OpsState {
+    pub(super) fn authorize_operator(&self, headers: &HeaderMap) -> Result<(), (StatusCode, &'static str)> {
+        if self.manager.is_dev() {
+            token::authorize_in_dev(headers)
+        } else {
+            token::authorize(self.token.as_ref(), headers)
+        }
+    }
 }
 
 impl std::fmt::Debug for OpsState {

@@ -6,7 +6,6 @@ use axum::http::{HeaderMap, StatusCode, header};
 use parking_lot::RwLock;
 use sha2::{Digest, Sha256};
 
-use super::OpsState;
 use crate::util::saved_text::flaw;
 
 /// Alternative header for the token, for use behind a proxy that needs `Authorization` for its own login.
@@ -74,12 +73,9 @@ impl std::fmt::Debug for OpsToken {
     }
 }
 
-/// Authorizes an operator request. `dev` requires no token, so its cross-origin check is stricter and does not tolerate
+/// `dev` requires no token, so its cross-origin check is stricter and does not tolerate
 /// proxies that rewrite headers.
-pub(super) fn authorize_operator(state: &OpsState, headers: &HeaderMap) -> Result<(), (StatusCode, &'static str)> {
-    if !state.manager.is_dev() {
-        return authorize(state.token.as_ref(), headers);
-    }
+pub(super) fn authorize_in_dev(headers: &HeaderMap) -> Result<(), (StatusCode, &'static str)> {
     let is_from_another_site = headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin");
     if is_from_another_site || origin_differs_from_host(headers) { Err(FROM_ANOTHER_PAGE) } else { Ok(()) }
 }

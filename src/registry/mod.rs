@@ -54,6 +54,7 @@ pub(crate) mod settings;
 mod sleep;
 pub(crate) mod sleep_rules;
 mod snapshots;
+mod stored;
 mod survey;
 mod unused;
 
@@ -63,7 +64,7 @@ pub(crate) use backlog::{CALL_CLAIM_MS, CALL_PAGE};
 pub use command::{Command, CommandId, Operation, ProposerId};
 pub(crate) use failures::{ATTEMPTS_MAX, REPAIRED_GRACE_MS, may_restore, may_try};
 pub use format::Format;
-pub use image::{ImageError, Record, RecordKind};
+pub use image::ImageError;
 use imbl::{OrdMap, OrdSet};
 pub(crate) use limits::{METADATA_BYTES_MAX, OPTIONS_BYTES_MAX, SNAPSHOT_BYTES_MAX};
 pub(crate) use offers::MOVE_GRACE_MS;
@@ -72,6 +73,7 @@ pub use records::{LockRecord, SnapshotMeta};
 pub use rejection::Rejection;
 pub use reply::{Applied, Change, Reply};
 pub(crate) use retries::RESTORE_PAUSES_MS;
+pub use stored::{Record, RecordKind};
 pub(crate) use survey::{ROOMS_NAMED_MAX, RoomGroup, RoomSurvey};
 
 use self::{

@@ -15,10 +15,7 @@ use tokio::time::timeout;
 use super::reply::Reply;
 use crate::{
     manager::{Begun, CallKey, Seed},
-    ops::{
-        ANSWER_TIME, OpsState,
-        token::{authorize, authorize_operator},
-    },
+    ops::{ANSWER_TIME, OpsState, token::authorize},
     protocol::lenient,
     util::{crash_point::crash_point, ignored_fields::ignored_fields, key_order::KeyOrder},
 };
@@ -42,7 +39,7 @@ impl FromRequest<OpsState> for Call {
         let headers = request.headers();
         // Accept either the backend key or the operator token.
         if authorize(state.backend_key.as_ref(), headers).is_err()
-            && let Err((status, problem)) = authorize_operator(state, headers)
+            && let Err((status, problem)) = state.authorize_operator(headers)
         {
             ::metrics::counter!("roomraft_ops_refused_total").increment(1);
             return Err(Reply::error(status, format!("{problem}: name that or ROOMRAFT_BACKEND_KEY")));
