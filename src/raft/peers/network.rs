@@ -76,21 +76,8 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
     type Network = NodeClient;
 
     async fn new_client(&mut self, target: NodeNumber, node: &Member) -> NodeClient {
-        let links = self.links.clone();
-        let timing = self.timing.clone();
         let address = node.addr.clone();
-        NodeClient {
-            links,
-            registry: self.registry.clone(),
-            timing,
-            target,
-            address,
-            snapshot_time: self.snapshot_time,
-            for_heartbeats: false,
-            is_offline: Arc::default(),
-            learners: self.learners.clone(),
-            acknowledged: self.acknowledged.clone(),
-        }
+        NodeClient { shared: self.clone(), target, address, for_heartbeats: false, is_offline: Arc::default() }
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeNumber, node: &Member) -> NodeClient {
@@ -101,28 +88,23 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
 /// openraft's client for one peer. Each call uses its own stream, so that calls do not block each other.
 #[derive(Debug)]
 pub(in crate::raft) struct NodeClient {
-    links: Links,
-    registry: SharedRegistry,
-    timing: Timing,
+    shared: NetworkFactory,
     target: NodeNumber,
     address: String,
-    snapshot_time: Duration,
     for_heartbeats: bool,
     /// Whether the last append stream could not be opened.
     is_offline: Arc<AtomicBool>,
-    learners: Learners,
-    acknowledged: Acknowledged,
 }
 
 type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
 
 impl NodeClient {
     fn address(&self) -> String {
-        self.links.address_of(self.target, &self.address)
+        self.shared.links.address_of(self.target, &self.address)
     }
 
     async fn ask(&self, request: PeerRequest, option: &RPCOption) -> RpcResult<PeerResponse> {
-        let asked = self.links.ask(&self.address(), Some(self.target), request, option.hard_ttl()).await;
+        let asked = self.shared.links.ask(&self.address(), Some(self.target), request, option.hard_ttl()).await;
         asked.map_err(|error| rpc_error(&error))
     }
 
@@ -185,10 +167,10 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let links = self.links.clone();
-            let timing = self.timing.clone();
+            let links = self.shared.links.clone();
+            let timing = self.shared.timing.clone();
             let target = self.target;
-            let opened = self.links.open(&self.address(), self.target, StreamKind::Append, option.hard_ttl()).await;
+            let opened = links.open(&self.address(), target, StreamKind::Append, option.hard_ttl()).await;
             self.is_offline.store(opened.is_err(), Ordering::Relaxed);
             let streams = opened.map_err(|error| rpc_error(&error))?;
             if self.for_heartbeats {
@@ -201,9 +183,9 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
                 spawn(rest.count());
                 return Ok(stream::iter(first).boxed());
             }
-            let input = self.learners.pace(target, input.boxed());
+            let input = self.shared.learners.pace(target, input.boxed());
             let replicate = |input| append_stream::replicate(streams, input, links, timing, target);
-            Ok(self.acknowledged.guard(target, self.address(), input, replicate))
+            Ok(self.shared.acknowledged.guard(target, self.address(), input, replicate))
         })
     }
 }
@@ -242,16 +224,15 @@ impl NetSnapshot<TypeConfig> for NodeClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let links = &self.links;
-        let registry = &self.registry;
+        let NetworkFactory { links, registry, snapshot_time, .. } = &self.shared;
         let target = self.target;
-        let sender = SnapshotSender { links, registry, target, address: self.address(), step_max: self.snapshot_time };
+        let sender = SnapshotSender { links, registry, target, address: self.address(), step_max: *snapshot_time };
         let sent = tokio::select! {
             closed = cancel => return Err(closed.into()),
             sent = sender.send(vote, snapshot.snapshot) => sent,
         };
         let theirs = sent.map_err(|error| Unreachable::new(&io::Error::other(error)))?;
-        self.acknowledged.record(target, vote, snapshot.meta.last_log_id);
+        self.shared.acknowledged.record(target, vote, snapshot.meta.last_log_id);
         Ok(SnapshotResponse::new(theirs))
     }
 }
