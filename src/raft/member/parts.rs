@@ -69,13 +69,15 @@ pub enum RaftNodeError {
 }
 
 /// State that the Raft thread shares with the handle.
+#[derive(Clone)]
 pub(in crate::raft) struct Parts {
     pub(in crate::raft) raft: RaftHandle,
     pub(in crate::raft) registry: SharedRegistry,
     pub(in crate::raft) proposer: ProposerId,
     pub(in crate::raft) links: Links,
     pub(in crate::raft) departure: Departure,
-    pub(in crate::raft) handler: HandlerCell,
+    /// The handler of other members' requests, once there is one.
+    pub(in crate::raft) handler: Arc<OnceLock<Arc<dyn PeerHandler>>>,
     pub(in crate::raft) answered: Arc<Mutex<BTreeMap<NodeNumber, u64>>>,
     pub(in crate::raft) timing: Timing,
     pub(in crate::raft) heartbeats: Heartbeats,
@@ -83,9 +85,6 @@ pub(in crate::raft) struct Parts {
     pub(in crate::raft) log: LogStore,
     pub(in crate::raft) runtime: tokio::runtime::Handle,
 }
-
-/// Holds the handler of other members' requests, once there is one.
-pub(in crate::raft) type HandlerCell = Arc<OnceLock<Arc<dyn PeerHandler>>>;
 
 /// The signals between the Raft thread and the handle.
 pub(in crate::raft) struct Signals {

@@ -1,13 +1,8 @@
 //! The Raft thread: starts the parts and tasks of a node, and stops them.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, atomic::AtomicBool},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use openraft::{Raft, async_runtime::WatchReceiver};
-use parking_lot::Mutex;
 use tokio::{
     sync::{oneshot, watch},
     task::JoinSet,
@@ -20,7 +15,7 @@ use super::{
     admission::{self, Admission},
     duplicates::Duplicates,
     elections::Elections,
-    parts::{HandlerCell, Parts, RaftNodeError, Signals},
+    parts::{Parts, RaftNodeError, Signals},
     repair::Repair,
     service::Service,
     settings::openraft_settings,
@@ -72,7 +67,7 @@ pub(in crate::raft) async fn run(
     match Running::start(&config, timing, events).await {
         // The caller may have stopped waiting for `started`.
         Err(error) => drop(started.send(Err(error))),
-        Ok(running) => match started.send(Ok(running.parts())) {
+        Ok(running) => match started.send(Ok(running.parts.clone())) {
             Ok(()) => running.run_until_stopped(&config, signals).await,
             // The caller has given up, so there is no handle to stop this node.
             Err(_) => running.close().await,
@@ -120,19 +115,9 @@ impl Bound {
 struct Running {
     storage: Arc<Storage>,
     endpoint: Endpoint,
-    record: Arc<RecordFile>,
     discovery: Arc<Discovery>,
-    links: Links,
-    raft: RaftHandle,
-    membership: Membership,
-    leadership: Leadership,
-    timing: Timing,
-    heartbeats: Heartbeats,
-    learners: Learners,
+    parts: Parts,
     tasks: JoinSet<()>,
-    handler: HandlerCell,
-    answered: Arc<Mutex<BTreeMap<u64, u64>>>,
-    leaving: Arc<AtomicBool>,
     /// A random id of this process.
     process: u64,
     /// Peer addresses recovered from an outdated data directory before it was discarded.
@@ -184,25 +169,34 @@ impl Running {
             timing: timing.clone(),
             log: storage.log(),
         };
-        let storage = Arc::new(storage);
-        let tasks = JoinSet::from_iter([sender]);
-        let (handler, answered, leaving) = Default::default();
-        let running = Self {
-            storage,
-            endpoint,
-            record,
-            discovery: Arc::new(Discovery::new(config, own, address)),
-            links,
-            raft,
+        let departure = Departure {
+            raft: raft.clone(),
+            links: links.clone(),
             membership,
             leadership,
+            record,
+            leaving: Arc::default(),
+        };
+        let parts = Parts {
+            raft,
+            registry: storage.registry().clone(),
+            proposer: storage.identity().proposer(),
+            links,
+            departure,
+            handler: Arc::default(),
+            answered: Arc::default(),
             timing,
             heartbeats,
             learners,
-            tasks,
-            handler,
-            answered,
-            leaving,
+            log: storage.log(),
+            runtime: tokio::runtime::Handle::current(),
+        };
+        let running = Self {
+            storage: Arc::new(storage),
+            endpoint,
+            discovery: Arc::new(Discovery::new(config, own, address)),
+            parts,
+            tasks: JoinSet::from_iter([sender]),
             process: rand::random(),
             former_peers: former.map(|former| former.peers).unwrap_or_default(),
         };
@@ -211,56 +205,35 @@ impl Running {
     }
 
     fn service(&self) -> Service {
+        let Parts { raft, links, timing, .. } = &self.parts;
         Service {
             discovery: Arc::clone(&self.discovery),
-            raft: self.raft.clone(),
-            record: Arc::clone(&self.record),
-            links: self.links.clone(),
-            membership: self.membership.clone(),
-            leadership: self.leadership.clone(),
+            raft: raft.clone(),
+            record: Arc::clone(&self.parts.departure.record),
+            links: links.clone(),
+            membership: self.parts.departure.membership.clone(),
+            leadership: self.parts.departure.leadership.clone(),
             voter: self.voter(),
             process: self.process,
-            duplicates: Duplicates { raft: self.raft.clone(), links: self.links.clone(), timing: self.timing.clone() },
+            duplicates: Duplicates { raft: raft.clone(), links: links.clone(), timing: timing.clone() },
             registry: self.storage.registry().clone(),
-            answered: Arc::clone(&self.answered),
-            handler: Arc::clone(&self.handler),
+            answered: Arc::clone(&self.parts.answered),
+            handler: Arc::clone(&self.parts.handler),
         }
     }
 
     fn voter(&self) -> Voter {
-        Voter { raft: self.raft.clone(), heartbeats: self.heartbeats.clone(), timing: self.timing.clone() }
-    }
-
-    fn parts(&self) -> Parts {
-        Parts {
-            raft: self.raft.clone(),
-            registry: self.storage.registry().clone(),
-            proposer: self.storage.identity().proposer(),
-            links: self.links.clone(),
-            departure: Departure {
-                raft: self.raft.clone(),
-                links: self.links.clone(),
-                membership: self.membership.clone(),
-                leadership: self.leadership.clone(),
-                record: Arc::clone(&self.record),
-                leaving: Arc::clone(&self.leaving),
-            },
-            handler: Arc::clone(&self.handler),
-            answered: Arc::clone(&self.answered),
-            timing: self.timing.clone(),
-            heartbeats: self.heartbeats.clone(),
-            learners: self.learners.clone(),
-            log: self.storage.log(),
-            runtime: tokio::runtime::Handle::current(),
-        }
+        let Parts { raft, heartbeats, timing, .. } = &self.parts;
+        Voter { raft: raft.clone(), heartbeats: heartbeats.clone(), timing: timing.clone() }
     }
 
     async fn run_until_stopped(mut self, config: &RaftConfig, signals: Signals) {
         let Signals { joined, fatal, stopping } = signals;
         let mut tasks = std::mem::take(&mut self.tasks);
-        tasks.spawn(boxed(self.leadership.clone().keep_near_majority()));
+        let Departure { raft, membership, leadership, .. } = &self.parts.departure;
+        tasks.spawn(boxed(leadership.clone().keep_near_majority()));
         tasks.spawn(boxed(self.admission().run(fatal.clone())));
-        tasks.spawn(boxed(self.membership.clone().maintain(self.leadership.clone(), Arc::clone(&self.answered))));
+        tasks.spawn(boxed(membership.clone().maintain(leadership.clone(), Arc::clone(&self.parts.answered))));
         tasks.spawn(boxed(self.monitor().watch()));
         tasks.spawn(boxed(self.elections().run()));
         tasks.spawn(boxed(self.snapshot_trigger(config).run()));
@@ -269,7 +242,7 @@ impl Running {
             tasks.spawn(boxed(FileCheck::new(&self.storage).run()));
         }
         tasks.spawn(boxed(report_disk_failure(Arc::clone(&self.storage), fatal.clone())));
-        tasks.spawn(boxed(report_end(self.raft.clone(), Arc::clone(&self.storage), fatal.clone(), stopping.clone())));
+        tasks.spawn(boxed(report_end(raft.clone(), Arc::clone(&self.storage), fatal.clone(), stopping.clone())));
         tasks.spawn(boxed(become_member(self.bootstrapper(config), Arc::clone(&self.storage), joined, fatal.clone())));
         tokio::select! {
             () = stopping.cancelled() => {}
@@ -279,7 +252,7 @@ impl Running {
                 stopping.cancelled().await;
             }
         }
-        self.leadership.hand_over_before_stop().await;
+        leadership.hand_over_before_stop().await;
         tasks.shutdown().await;
         self.close().await;
     }
@@ -288,9 +261,9 @@ impl Running {
         Admission {
             own: self.discovery.own(),
             process: self.process,
-            raft: self.raft.clone(),
-            links: self.links.clone(),
-            record: Arc::clone(&self.record),
+            raft: self.parts.raft.clone(),
+            links: self.parts.links.clone(),
+            record: Arc::clone(&self.parts.departure.record),
             storage: Arc::clone(&self.storage),
         }
     }
@@ -300,32 +273,29 @@ impl Running {
             former_peers: self.former_peers.clone(),
             own: self.discovery.own(),
             discovery: Arc::clone(&self.discovery),
-            links: self.links.clone(),
-            record: Arc::clone(&self.record),
-            raft: self.raft.clone(),
-            membership: self.membership.clone(),
-            leaving: Arc::clone(&self.leaving),
-            timing: self.timing.clone(),
-            applied: Arc::clone(&self.answered),
+            links: self.parts.links.clone(),
+            record: Arc::clone(&self.parts.departure.record),
+            raft: self.parts.raft.clone(),
+            membership: self.parts.departure.membership.clone(),
+            leaving: Arc::clone(&self.parts.departure.leaving),
+            timing: self.parts.timing.clone(),
+            applied: Arc::clone(&self.parts.answered),
         }
     }
 
     fn snapshot_trigger(&self, config: &RaftConfig) -> SnapshotTrigger {
-        let raft = self.raft.clone();
-        let links = self.links.clone();
-        let registry = self.storage.registry().clone();
-        SnapshotTrigger { raft, links, registry, log: self.storage.log(), log_bytes: config.snapshots.log_bytes }
+        let Parts { raft, links, registry, log, .. } = self.parts.clone();
+        SnapshotTrigger { raft, links, registry, log, log_bytes: config.snapshots.log_bytes }
     }
 
     fn repair(&self) -> Repair {
-        Repair { raft: self.raft.clone(), links: self.links.clone(), registry: self.storage.registry().clone() }
+        let Parts { raft, links, registry, .. } = self.parts.clone();
+        Repair { raft, links, registry }
     }
 
     fn elections(&self) -> Elections {
-        let raft = self.raft.clone();
-        let links = self.links.clone();
-        let log = self.storage.log();
-        Elections { raft, links, log, timing: self.timing.clone(), voter: self.voter() }
+        let Parts { raft, links, log, timing, .. } = self.parts.clone();
+        Elections { raft, links, log, timing, voter: self.voter() }
     }
 
     fn bootstrapper(&self, config: &RaftConfig) -> Bootstrapper {
@@ -333,19 +303,19 @@ impl Running {
             former_peers: self.former_peers.clone(),
             discovery: Arc::clone(&self.discovery),
             voters_max: config.voters_max,
-            links: self.links.clone(),
-            record: Arc::clone(&self.record),
+            links: self.parts.links.clone(),
+            record: Arc::clone(&self.parts.departure.record),
             identity: self.endpoint.identity().clone(),
-            raft: self.raft.clone(),
+            raft: self.parts.raft.clone(),
         }
     }
 
     async fn close(self) {
-        let shutdown = timeout(SHUTDOWN_MAX, self.raft.shutdown()).await;
+        let shutdown = timeout(SHUTDOWN_MAX, self.parts.raft.shutdown()).await;
         if let Ok(Err(error)) = &shutdown {
             warn!(%error, "consensus did not stop cleanly");
         }
-        self.links.close();
+        self.parts.links.close();
         self.endpoint.close().await;
         if shutdown.is_err() {
             warn!("consensus does not stop, perhaps because the disk hangs: the next start rebuilds the store");
