@@ -1,7 +1,5 @@
 //! The errors of connections between nodes.
 
-use std::io;
-
 use super::hello::Refusal;
 
 /// Why a request did not reach another node, or no answer came back. Whether the other node acted on
@@ -70,11 +68,5 @@ impl QuicError {
 
     pub(super) fn malformed(error: &impl ToString) -> Self {
         Self::Malformed(error.to_string())
-    }
-}
-
-impl From<QuicError> for io::Error {
-    fn from(error: QuicError) -> Self {
-        Self::other(error)
     }
 }

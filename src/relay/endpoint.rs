@@ -412,12 +412,6 @@ fn declared_dead(event: &DistributedEvent) -> Option<&ServerId> {
     event.server_id.as_ref().filter(|_| event.kind == EventKind::ServerOffline && has_expired)
 }
 
-impl fmt::Debug for Relay {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Relay").field("address", &*self.inner.address.lock()).field("players", &self.players()).finish()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,6 +1,6 @@
 //! One connection to a Redis server or a Redis Cluster. It is opened at its first use, and again after a failure.
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use redis::{
@@ -123,12 +123,6 @@ struct State {
     master: Option<NodeAddress>,
     /// Number of connection attempts so far.
     turn: usize,
-}
-
-impl fmt::Debug for SharedConnection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SharedConnection").field("reach", &self.reach).finish_non_exhaustive()
-    }
 }
 
 #[derive(Clone)]

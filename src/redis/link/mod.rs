@@ -54,12 +54,11 @@ const TRUSTED: Duration = Duration::from_secs(1);
 const STALL_CHECK: Duration = Duration::from_millis(10);
 
 /// The connections on which an adapter sends requests to Redis. Cheap to clone.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(super) struct Link {
     inner: Arc<Inner>,
 }
 
-#[derive(Debug)]
 struct Inner {
     call_max: Duration,
     access: Arc<Access>,
