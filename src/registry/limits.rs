@@ -2,12 +2,11 @@
 
 use serde_json::Value;
 
-use std::io;
-
 use super::Rejection;
 use crate::{
     bounds::HOLD_MS_MAX,
     model::{Metadata, NewRoom, NewServer, RoomType, RoomTypeSpec, ServerUpdate},
+    protocol::json_bytes,
 };
 use std::collections::BTreeMap;
 
@@ -95,9 +94,8 @@ pub(crate) fn metadata(what: &str, metadata: &Metadata) -> Check {
     if metadata.is_empty() {
         return Ok(());
     }
-    let mut counter = ByteCounter(0);
-    match serde_json::to_writer(&mut counter, metadata) {
-        Ok(()) => at_most(what, counter.0, METADATA_BYTES_MAX),
+    match json_bytes(metadata) {
+        Ok(bytes) => at_most(what, bytes, METADATA_BYTES_MAX),
         Err(error) => invalid(format!("{what} cannot be written as JSON ({error}): send plain values")),
     }
 }
@@ -157,24 +155,7 @@ pub(crate) fn snapshot(bytes: usize) -> Check {
 
 /// Truncates an overlong reason instead of rejecting it, since it is only informational.
 pub(crate) fn reason(text: &str) -> String {
-    let mut end = text.len().min(REASON_BYTES_MAX);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    text[..end].to_owned()
-}
-
-struct ByteCounter(usize);
-
-impl io::Write for ByteCounter {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0 += bytes.len();
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+    text[..text.floor_char_boundary(REASON_BYTES_MAX)].to_owned()
 }
 
 pub(super) fn metadata_bytes(metadata: &Metadata) -> u64 {

@@ -140,10 +140,7 @@ impl Registry {
 
     /// Generates a unique room id that ends in the command's index. Appends `_` if a server has already chosen that id.
     fn room_name(&self, room_type: &RoomType, number: RoomNumber) -> Result<RoomId, Rejection> {
-        let mut end = room_type.as_str().len().min(TYPE_IN_NAME_BYTES_MAX);
-        while !room_type.as_str().is_char_boundary(end) {
-            end -= 1;
-        }
+        let end = room_type.as_str().floor_char_boundary(TYPE_IN_NAME_BYTES_MAX);
         let mut name = format!("{}-{}", &room_type.as_str()[..end], base36(number));
         loop {
             let room_id = RoomId::new(&name).map_err(|error| Rejection::Invalid(error.to_string()))?;
