@@ -58,18 +58,7 @@ impl Format {
 
     /// Returns the number that nodes announce for this format, starting at 1.
     pub fn number(self) -> u32 {
-        match self {
-            Self::First => 1,
-            Self::Second => 2,
-            Self::Third => 3,
-            Self::Fourth => 4,
-            Self::Fifth => 5,
-            Self::Sixth => 6,
-            Self::Seventh => 7,
-            Self::Eighth => 8,
-            Self::Ninth => 9,
-            Self::Tenth => 10,
-        }
+        self as u32 + 1
     }
 
     /// Returns the newest known format whose number is at most `number`.
