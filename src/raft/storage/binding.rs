@@ -9,6 +9,7 @@ use std::{
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 
+use super::error::damaged;
 use crate::{
     quic::ClusterId,
     raft::types::{Member, NodeNumber},
@@ -105,7 +106,7 @@ impl RecordFile {
         if record.node != node {
             // Do not overwrite the file, which may record a promise to join a cluster. A node that forgets its promise
             // could help to form a second cluster.
-            return Err(invalid(format!(
+            return Err(damaged(format!(
                 "it belongs to node {:016x}: empty the whole data directory, not a part of it",
                 record.node
             )));
@@ -137,13 +138,9 @@ impl RecordFile {
 
 fn read(file: File) -> io::Result<NodeRecord> {
     if file.metadata()?.len() > RECORD_BYTES_MAX {
-        return Err(invalid("it is too long"));
+        return Err(damaged("it is too long"));
     }
-    serde_json::from_reader(io::BufReader::new(file)).map_err(invalid)
-}
-
-fn invalid(reason: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, reason)
+    serde_json::from_reader(io::BufReader::new(file)).map_err(damaged)
 }
 
 fn write(path: &Path, record: &NodeRecord) -> io::Result<()> {

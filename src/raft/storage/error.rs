@@ -74,3 +74,8 @@ impl StorageError {
         }
     }
 }
+
+/// Returns the error for stored data that cannot be read.
+pub(super) fn damaged(problem: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, problem)
+}

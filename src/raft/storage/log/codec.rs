@@ -9,7 +9,10 @@ use std::io::{self, Read, Write};
 
 use crate::{
     codec,
-    raft::types::{EntryPayload, LogId, Vote},
+    raft::{
+        storage::error::damaged,
+        types::{EntryPayload, LogId, Vote},
+    },
 };
 
 const MARK_LOG_ID: u8 = b'L';
@@ -39,13 +42,9 @@ pub(in crate::raft) struct StoredNote;
 
 impl StoredPayload {
     pub(in crate::raft) fn new(payload: EntryPayload) -> io::Result<Self> {
-        let size = codec::encoded_size(&payload).map_err(invalid)? as u64;
+        let size = codec::encoded_size(&payload).map_err(damaged)? as u64;
         Ok(Self { payload, size })
     }
-}
-
-fn invalid(error: impl std::error::Error + Send + Sync + 'static) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
 fn expect_mark<R: Read>(reader: &mut R, expected: u8) -> io::Result<()> {
@@ -54,8 +53,7 @@ fn expect_mark<R: Read>(reader: &mut R, expected: u8) -> io::Result<()> {
     if mark[0] == expected {
         return Ok(());
     }
-    let message = format!("found byte {} instead of {}", mark[0], expected);
-    Err(io::Error::new(io::ErrorKind::InvalidData, message))
+    Err(damaged(format!("found byte {} instead of {}", mark[0], expected)))
 }
 
 fn read_u64<R: Read>(reader: &mut R) -> io::Result<u64> {
@@ -110,7 +108,7 @@ impl codeq::Decode for StoredVote {
 
 impl codeq::Encode for StoredPayload {
     fn encode<W: Write>(&self, mut writer: W) -> io::Result<usize> {
-        let length = u32::try_from(self.size).map_err(invalid)?;
+        let length = u32::try_from(self.size).map_err(damaged)?;
         let header = payload_header(length);
         writer.write_all(&header)?;
         codec::encode_into(&self.payload, &mut writer)?;
@@ -125,7 +123,7 @@ impl codeq::Decode for StoredPayload {
         reader.read_exact(&mut header[1..])?;
         let length = u32::from_be_bytes([header[1], header[2], header[3], header[4]]);
         if header != payload_header(length) {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the length of an entry is damaged"));
+            return Err(damaged("the length of an entry is damaged"));
         }
         // Do not preallocate from `length`: the file may be shorter.
         let mut bytes = Vec::new();
@@ -133,7 +131,7 @@ impl codeq::Decode for StoredPayload {
         if bytes.len() < length as usize {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let payload = codec::decode(&bytes).map_err(invalid)?;
+        let payload = codec::decode(&bytes).map_err(damaged)?;
         Ok(Self { payload, size: u64::from(length) })
     }
 }

@@ -25,6 +25,7 @@ use crate::{
     codec,
     raft::{
         storage::{
+            error::damaged,
             files::sync_tree,
             snapshots::format::{Location, SnapshotItem, TakeItem},
         },
@@ -225,10 +226,6 @@ fn checked<'a>(key: &[u8], value: &'a [u8]) -> io::Result<&'a [u8]> {
         Some((expected, content)) if u32::from_be_bytes(*expected) == checksum(key, content) => Ok(content),
         _ => Err(damaged("the checksum of a record does not match")),
     }
-}
-
-fn damaged(problem: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, problem)
 }
 
 fn sled_error(error: sled::Error) -> io::Error {
