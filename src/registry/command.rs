@@ -5,20 +5,11 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Format, InternalOperation};
+use super::{Format, InternalOperation, ProposerId};
 use crate::model::{
     LockToken, NewRoom, NewServer, OrphanClaim, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomUpdate, SeatConfirmation,
     SeatRelease, SeatRequest, ServerEpoch, ServerUpdate,
 };
-
-/// Identifies the process that proposed a command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct ProposerId {
-    /// The node id.
-    pub node: u64,
-    /// Increases with each start of the node. A newer incarnation discards the cached replies of the older one.
-    pub incarnation: u64,
-}
 
 /// Identifies a command for deduplication, so that a retried command is applied only once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -61,7 +61,7 @@ mod unused;
 use std::sync::Arc;
 
 pub(crate) use backlog::{CALL_CLAIM_MS, CALL_PAGE};
-pub use command::{Command, CommandId, Operation, ProposerId};
+pub use command::{Command, CommandId, Operation};
 pub(crate) use failures::{ATTEMPTS_MAX, REPAIRED_GRACE_MS, may_restore, may_try};
 pub use format::Format;
 pub use image::ImageError;
@@ -71,7 +71,7 @@ pub(crate) use offers::MOVE_GRACE_MS;
 pub(crate) use quota::StoreLevel;
 pub use records::{LockRecord, SnapshotMeta};
 pub use rejection::Rejection;
-pub use reply::{Applied, Change, Reply};
+pub use reply::{Applied, Change, ProposerId, Reply};
 pub(crate) use retries::RESTORE_PAUSES_MS;
 pub use stored::{Record, RecordKind};
 pub(crate) use survey::{ROOMS_NAMED_MAX, RoomGroup, RoomSurvey};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{ProposerId, Rejection};
+use super::Rejection;
 use crate::model::{DistributedEvent, Epoch, LockToken, RoomId, RoomRegistration, SeatGrant, SeatId, ServerId};
 
 /// The outcome of one command, as its caller gets it.
@@ -75,4 +75,13 @@ pub struct Applied {
     pub changes: Vec<Change>,
     /// The events to publish, in order, with their revisions.
     pub events: Vec<DistributedEvent>,
+}
+
+/// Identifies the process that proposed a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct ProposerId {
+    /// The node id.
+    pub node: u64,
+    /// Increases with each start of the node. A newer incarnation discards the cached replies of the older one.
+    pub incarnation: u64,
 }
