@@ -142,6 +142,17 @@ impl NetVote<TypeConfig> for NodeClient {
             _ => Err(self.wrong_answer()),
         }
     }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> RpcResult<VoteResponse<TypeConfig>> {
+        match self.ask(PeerRequest::PreVote(rpc.into()), &option).await? {
+            PeerResponse::Vote(answer) => Ok(answer.into()),
+            _ => Err(self.wrong_answer()),
+        }
+    }
 }
 
 impl NetTransferLeader<TypeConfig> for NodeClient {
