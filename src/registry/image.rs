@@ -105,8 +105,8 @@ struct StoredFailure(u32, String, u64, Vec<Epoch>);
 impl Registry {
     /// Iterates over all records, starting with the header. The order depends only on the registry's state.
     pub fn records(&self) -> impl Iterator<Item = Record> + '_ {
-        let servers = self.servers.values().map(|server| self.server_record(server));
-        let rooms = self.rooms.values().map(|room| self.room_record_image(room));
+        let servers = self.servers.values().map(|server| Self::server_record(server));
+        let rooms = self.rooms.values().map(|room| Self::room_record_image(room));
         let seats = self
             .rooms
             .values()
@@ -144,11 +144,11 @@ impl Registry {
     pub fn record(&self, change: &Change) -> Option<(RecordKind, Vec<u8>, Option<Vec<u8>>)> {
         let (kind, key, record) = match change {
             Change::Server(id) => {
-                let record = self.servers.get(id).map(|server| self.server_record(server));
+                let record = self.servers.get(id).map(|server| Self::server_record(server));
                 (RecordKind::Server, id.as_str().as_bytes().to_vec(), record)
             }
             Change::Room(id) => {
-                let record = self.room_record(id).map(|room| self.room_record_image(room));
+                let record = self.room_record(id).map(|room| Self::room_record_image(room));
                 (RecordKind::Room, id.as_str().as_bytes().to_vec(), record)
             }
             Change::Seat(room_id, seat_id) => {
@@ -329,7 +329,7 @@ impl Registry {
         Some(Record { kind: RecordKind::Header, key: id.as_bytes().to_vec(), value })
     }
 
-    fn server_record(&self, server: &Server) -> Record {
+    fn server_record(server: &Server) -> Record {
         let registration =
             ServerRegistration { room_count: 0, player_count: 0, seat_count: 0, ..server.registration.clone() };
         let key = registration.server_id.as_str().as_bytes().to_vec();
@@ -337,7 +337,7 @@ impl Registry {
         Record { kind: RecordKind::Server, key, value: encode_as(SERVER, &image) }
     }
 
-    fn room_record_image(&self, room: &Room) -> Record {
+    fn room_record_image(room: &Room) -> Record {
         let registration = RoomRegistration { player_count: 0, seat_count: 0, ..room.registration.clone() };
         let key = registration.room_id.as_str().as_bytes().to_vec();
         let failure = registration.failure.clone();

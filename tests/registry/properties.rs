@@ -154,7 +154,7 @@ proptest! {
             turn += 1;
             if let Some(restored) = &mut restored {
                 assert_eq!(image(restored), image(registry));
-                assert_eq!(quota_usage(&restored), quota_usage(&registry));
+                assert_eq!(quota_usage(restored), quota_usage(registry));
                 assert_eq!(restored.next_deadline(), registry.next_deadline());
                 assert_eq!(as_stored(restored.apply(command)), as_stored(registry.clone().apply(command)));
             }

@@ -59,7 +59,7 @@ async fn guests_in_chromium_play_a_ranked_duel_on_plain_http() {
     ada.shows("<bob> (1000)").await;
     ada.reload().await;
     play_round(&mut ada, &mut bob, "Round 1").await;
-    let mut bob = change_tabs(&browser, &mut ada, bob).await;
+    let mut bob = Box::pin(change_tabs(&browser, &mut ada, bob)).await;
     play_round(&mut ada, &mut bob, "Round 2").await;
     ada.shows("You have won 16 points").await;
     for page in [&mut ada, &mut bob] {

@@ -57,7 +57,7 @@ impl Nodes {
 
     pub(crate) fn leader(&self) -> Option<usize> {
         let leads =
-            |handle: &Arc<RaftAdapter>| raft_node(&handle).is_some_and(|node| node.status().role == RaftRole::Leader);
+            |handle: &Arc<RaftAdapter>| raft_node(handle).is_some_and(|node| node.status().role == RaftRole::Leader);
         self.handles.iter().position(leads)
     }
 }
@@ -144,7 +144,7 @@ async fn acknowledged_writes_survive_a_full_restart() {
     let snapshot = snapshot_of(&room, 1, "seven rounds");
     third.save_snapshot(room.epoch, &snapshot).await.unwrap();
     let place = |handle: &Arc<RaftAdapter>| {
-        let node = raft_node(&handle).unwrap();
+        let node = raft_node(handle).unwrap();
         (node.status().cluster_id, node.registry().last_applied().map(|log_id| log_id.index))
     };
     let before: Vec<_> = nodes.handles.iter().map(place).collect();
@@ -205,7 +205,7 @@ async fn late_node_catches_up_from_a_snapshot() {
         }
         // Either node may lead, and would send its log if it still had all of it.
         let purged =
-            [&first, &second].map(|handle| raft_node(&handle).unwrap().raft().metrics().borrow_watched().purged);
+            [&first, &second].map(|handle| raft_node(handle).unwrap().raft().metrics().borrow_watched().purged);
         let is_purged = purged.iter().all(|purged| purged.is_some_and(|purged| purged.index > 2));
         if is_purged { Ok(()) } else { Err(format!("purged up to {purged:?}")) }
     })

@@ -22,7 +22,7 @@ async fn lead(handles: &[Arc<RaftAdapter>], next: usize) {
             return Ok(());
         }
         for handle in handles {
-            let raft = raft_node(&handle).unwrap().raft().clone();
+            let raft = raft_node(handle).unwrap().raft().clone();
             raft.trigger().transfer_leader(*node.raft().node_id()).await.map_err(|error| error.to_string())?;
         }
         Err(format!("{:?}", node.status()))

@@ -65,7 +65,7 @@ pub(crate) async fn run(folder: &Path) {
 }
 
 fn cluster(node: &RaftAdapter) -> String {
-    raft_node(&node).expect("connected").status().cluster_id.expect("a cluster")
+    raft_node(node).expect("connected").status().cluster_id.expect("a cluster")
 }
 
 /// Runs a node on an empty disk and records its system calls.
