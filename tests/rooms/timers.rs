@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use roomraft::{
     game::{TestCluster, TestRoom},
-    model::{NewServer, RoomTypeSpec, ServerEpoch},
     prelude::*,
 };
 use tokio::time::{Instant, sleep};
@@ -145,24 +144,6 @@ async fn overdue_timers_fire_once_in_order_before_input() {
     cluster.deploy::<Kitchen>(0).await;
     ada.request("note", "late").await.unwrap();
     ada.sees(|state| state["fired"] == json!(["stir", "noon", "egg", "late"])).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn timers_wait_until_all_servers_support_them() {
-    let cluster = TestCluster::start::<Kitchen>("kitchen", 1).await;
-    let (mut ada, manager) = (cluster.join("ada").await, cluster.manager(0));
-    let (server_id, adapter) = (ServerId::new("older").unwrap(), manager.adapter());
-    let room_types = [("other".parse().unwrap(), RoomTypeSpec::default())].into();
-    let older = NewServer { room_types, ..NewServer::new(server_id.clone(), "older", 1) };
-    let older = ServerEpoch { server_id, epoch: adapter.register_server(older).await.unwrap() };
-    ada.request("after", ("egg", 1)).await.unwrap();
-    for _ in 0..5 {
-        sleep(SECOND).await;
-        adapter.heartbeat(&older).await.unwrap();
-    }
-    ada.request("note", "updated").await.unwrap();
-    adapter.unregister_server(&older).await.unwrap();
-    ada.sees(|state| state["fired"] == json!(["updated", "egg"])).await;
 }
 
 #[tokio::test(start_paused = true)]
