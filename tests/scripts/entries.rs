@@ -42,7 +42,7 @@ async fn options_and_inputs_keep_the_order_of_their_keys_and_their_numbers() {
 #[tokio::test]
 async fn player_data_and_steps_keep_the_order_of_their_keys() {
     let script = "export default {
-      settings: { tickRate: 30 },
+      settings: { tickRate: 30, steps: true },
       onStep: (room, player, input) => room.send(player.id, 'echo', [player.data, input].map((it) => JSON.stringify(it))),
     }";
     let cluster = in_memory(script, "").await;
