@@ -155,6 +155,8 @@ async fn with_a_bad_release(mut cluster: Cluster, home: usize, rooms: usize) -> 
     fs::write(cluster.folder.path().join("bad.js"), SCRIPT.replace("spin(state.ms)", "spin(1e9)")).expect("written");
     for node in &mut cluster.nodes {
         node.set_variable("ROOMRAFT_GAME_RELEASE", "1");
+        // On a busy machine, new rooms would avoid `home`.
+        node.set_variable("ROOMRAFT_OVERLOAD", "ignore");
     }
     let last = cluster.nodes.last_mut().expect("a node");
     last.set_variable("ROOMRAFT_ROOM", "game=bad.js");
