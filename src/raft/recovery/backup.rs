@@ -92,7 +92,7 @@ where
 /// Verifies a whole backup and returns a summary of its contents. Changes nothing. Blocks on I/O.
 ///
 /// # Errors
-/// [`RecoveryError::Backup`] if the file is damaged, incomplete, partial or not a backup.
+/// `RecoveryError::Backup` if the file is damaged, incomplete, partial or not a backup.
 pub fn check_backup(path: &Path) -> Result<Contents, RecoveryError> {
     let backup = verify_file(path)?;
     match backup.warning() {

@@ -35,7 +35,7 @@ use crate::{
 /// The log names the rooms that a partial backup lacks. Blocks, and must be called within a tokio runtime.
 ///
 /// # Errors
-/// [`RecoveryError`]. Only [`RecoveryError::Storage`] can leave files behind; delete the directory in that case.
+/// Only `RecoveryError::Storage` can leave files behind; delete the directory in that case.
 pub fn restore_backup(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<Contents, RecoveryError> {
     let restored = restore(backup, data_dir, now_ms)?;
     if let Some(warning) = restored.warning() {
