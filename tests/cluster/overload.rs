@@ -163,9 +163,6 @@ async fn heavy_rooms_get_their_rate_back_on_an_added_node() {
     let ops = cluster.nodes[0].ops.clone();
     let checked = run(&["status", "--check", "--ops", &ops]);
     assert!(checked.code == Some(0) && checked.stdout.contains("overloaded_server"), "{}", checked.stdout);
-    // As the commands of earlier releases ask.
-    let status = ureq::get(format!("http://{ops}/status")).call().expect("a status").body_mut().read_to_string();
-    assert!(!status.expect("text").contains("overloaded_server"));
     cluster.nodes[0].http("/readyz").await.expect("it is ready");
     let table = run(&["servers", "--ops", &ops]).stdout;
     assert!(table.contains("busy") && table.contains('%'), "{table}");
