@@ -91,6 +91,8 @@ async fn player_in_chromium_is_told_of_an_outage_and_returns() {
 
     page.speed_up(100).await;
     page.shows("You are offline.").await;
+    page.click("Return").await;
+    page.shows("You are still offline.").await;
     node.start();
     node.ready().await;
     page.click("Return").await;

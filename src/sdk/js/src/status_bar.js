@@ -12,7 +12,7 @@ export function showStatus(room) {
   const bar = Object.assign(document.createElement("div"), { className: "roomraft-status" })
   bar.setAttribute("role", "alert")
   bar.style.cssText = STYLE
-  const back = Object.assign(document.createElement("button"), { textContent: "Return", onclick: () => location.reload() })
+  const back = Object.assign(document.createElement("button"), { textContent: "Return", onclick: () => reload() })
   back.style.cssText = "font:inherit;margin-left:1em"
   /** @type {number | undefined} */
   let timer
@@ -23,6 +23,12 @@ export function showStatus(room) {
   const show = (/** @type {(string | Node)[]} */ ...content) => {
     bar.replaceChildren(...content)
     document.body.append(bar)
+  }
+  // If the page's server is down too, a reload would replace the game by the browser's error page.
+  const reload = async () => {
+    const isUp = globalThis.fetch(location.href, { method: "HEAD", cache: "no-store" }).then(({ status }) => status < 500, () => false)
+    if (!location.protocol.startsWith("http") || (await isUp)) location.reload()
+    else show("You are still offline.", back)
   }
   const unsubscribe = room.onStatus((status, { error }) => {
     hide()
