@@ -26,6 +26,9 @@ pub(super) fn table(status: &Value) {
         let mut members = status["members"].as_array().into_iter().flatten();
         let answers = members.any(|member| member["server_id"] == server["serverId"] && member["reachable"] == true);
         server["status"] = if answers { "paused" } else { "unreachable" }.into();
+        if !answers {
+            server["metadata"] = Value::Null;
+        }
     }
     let fields = ["serverId", "status", "address", "port", "roomCount", "capacity", "playerCount"];
     let header = ["server", "status", "address", "port", "rooms", "capacity", "seats", "busy", "memory"];

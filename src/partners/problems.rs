@@ -35,7 +35,9 @@ impl Partners {
             let (server, address) =
                 chosen.first().map(|partner| (&partner.server().server_id, partner.peer().address()))?;
             let own = &self.inner.manager.options().server_id;
-            format!("{own} does not reach {server} at {address}: both need a --relay address that is open for UDP")
+            format!(
+                "{own} does not reach {server} at {address}: if it runs, both need a --relay address that is open for UDP"
+            )
         } else {
             self.inner
                 .copies

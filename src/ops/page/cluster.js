@@ -12,7 +12,7 @@ let totals = "";
 
 /** @param {Item} status */
 export function showCluster(status) {
-  replace("server", [`${status.server_id} · ${status.version} · data format ${status.data_format} · ${status.adapter}`]);
+  replace("server", [`${status.server_id} · ${status.version} · reads data format ${status.data_format} · ${status.adapter}`]);
   if (!status.registry_error) totals = totalsOf(status);
   showProblems(status.problems ?? []);
   showMembers(status);
