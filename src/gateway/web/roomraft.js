@@ -261,9 +261,10 @@ v)),p=setTimeout(()=>this.#link?.close(),LINGER_MS);this.#joining=o.catch(()=>{}
 v=>{if(!(v.code==="NOT_FOUND"||isTemporary(v)))throw a.add(e),v});if(h){if(s&&a.add(e),!this.#isEnded)return Object.assign(h,{team:i});await h.leave()}}};function replaced(){return new RoomraftError(
 "INVALID_REQUEST","another search of this client has replaced this one","replaced")}var RECONNECT_NOTICE_MS=1e3,STYLE="position:fixed;left:0;right:0;bottom:0;z-index:2147483647;padding:.8em;text-align\
 :center;font:16px system-ui,sans-serif;color:#fff;background:#8c1d18";function showStatus(e){let{document:t,location:i}=globalThis,r=Object.assign(t.createElement("div"),{className:"roomraft-status"});
-r.setAttribute("role","alert"),r.style.cssText=STYLE;let a=Object.assign(t.createElement("button"),{textContent:"Return",onclick:()=>i.reload()});a.style.cssText="font:inherit;margin-left:1em";let s,$=()=>{
-clearTimeout(s),r.remove()},n=(...p)=>{r.replaceChildren(...p),t.body.append(r)},o=e.onStatus((p,{error:h})=>{$(),p==="reconnecting"&&(s=setTimeout(()=>n("Reconnecting \u2026"),RECONNECT_NOTICE_MS)),p===
-"left"&&h&&n(isTemporary(h)?"You are offline.":h.message,a)});return()=>{o(),$()}}var CAPABILITIES={reservations:!0,compactState:!0,addresses:!0,reasons:!0,counts:!0},DEFAULT_TIMEOUT_MS=1e4,INVITATION=/^\s*https?:\/\/[^#]*#(\S+)\s*$/i;
+r.setAttribute("role","alert"),r.style.cssText=STYLE;let a=Object.assign(t.createElement("button"),{textContent:"Return",onclick:()=>o()});a.style.cssText="font:inherit;margin-left:1em";let s,$=()=>{clearTimeout(
+s),r.remove()},n=(...h)=>{r.replaceChildren(...h),t.body.append(r)},o=async()=>{let h=globalThis.fetch(i.href,{method:"HEAD",cache:"no-store"}).then(({status:v})=>v<500,()=>!1);!i.protocol.startsWith(
+"http")||await h?i.reload():n("You are still offline.",a)},p=e.onStatus((h,{error:v})=>{$(),h==="reconnecting"&&(s=setTimeout(()=>n("Reconnecting \u2026"),RECONNECT_NOTICE_MS)),h==="left"&&v&&n(isTemporary(
+v)?"You are offline.":v.message,a)});return()=>{p(),$()}}var CAPABILITIES={reservations:!0,compactState:!0,addresses:!0,reasons:!0,counts:!0},DEFAULT_TIMEOUT_MS=1e4,INVITATION=/^\s*https?:\/\/[^#]*#(\S+)\s*$/i;
 function createClient(e,t={}){return new Client(e,t)}var Client=class{#config;#warnedFilters=new Set;#keptSeats;#urls;#login;constructor(e,t={}){let{WebSocket:i=globalThis.
 WebSocket,token:r,timeoutMs:a=DEFAULT_TIMEOUT_MS}=t,s=[e??[]].flat().map(resolveAddress);if(!s.length)throw new TypeError("a Client needs the address of a server, such as wss://play.example.com");if(!i)
 throw new TypeError("there is no WebSocket here: pass a class, as in new Client(address, { WebSocket })");if(!(a>0))throw new TypeError("timeoutMs must be a positive number");let $=Math.max(a,DEFAULT_TIMEOUT_MS),
