@@ -127,14 +127,21 @@ run_suite() {
   [ ! -e "$work/failures/$1" ]
 }
 
-# The tests that need the last release come last, since it is built meanwhile.
+# The tests that need the last release come late, since it is built meanwhile. Those of `overload` measure what a node
+# gets of the machine, so they come last, while no other suite runs.
 run_due_tests() {
-  local tests needs_release='^\S+ needs .*\brelease\b' status=0
+  local tests needs_release='^\S+ needs .*\brelease\b' alone status=0
   tests=$(due_tests "$1") || { echo "$1 was not built, or cannot list its tests"; note_skip; return 1; }
-  run_with_tools "$1" "$(grep -vE "$needs_release" <<<"$tests")" || status=1
-  run_with_tools "$1" "$(grep -E "$needs_release" <<<"$tests")" || status=1
+  alone=$(grep '^overload::' <<<"$tests")
+  tests=$(grep -v '^overload::' <<<"$tests")
+  with_machine --shared run_with_tools "$1" "$(grep -vE "$needs_release" <<<"$tests")" || status=1
+  with_machine --shared run_with_tools "$1" "$(grep -E "$needs_release" <<<"$tests")" || status=1
+  [ -z "$alone" ] || with_machine --exclusive run_with_tools "$1" "$alone" || status=1
   return "$status"
 }
+
+# with_machine MODE COMMAND...
+with_machine() { { flock "$1" 5 && "${@:2}" 5>&-; } 5>"$work/machine.lock"; }
 
 # run_with_tools SUITE LINES
 run_with_tools() {
