@@ -1,5 +1,4 @@
 //! Short runs of `bench/soak`: after all players leave, the servers' resource use must be within its bounds.
-#![expect(clippy::expect_used, reason = "a test fails by a panic")]
 
 use std::time::Duration;
 

@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 90
     container:
       # The check installs Debian's packages with apt-get, and a container's user is root.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Reaps the processes that tests kill.
       options: --init
     steps:
@@ -47,7 +47,7 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 60
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
     steps:
       - uses: actions/checkout@v6
         with:

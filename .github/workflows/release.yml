@@ -13,8 +13,8 @@ jobs:
       matrix:
         include:
           # The container's glibc, 2.36, is the newest that the binaries can need.
-          - { runner: ubuntu-24.04, target: x86_64-unknown-linux-gnu, container: "rust:1.95-bookworm" }
-          - { runner: ubuntu-24.04-arm, target: aarch64-unknown-linux-gnu, container: "rust:1.95-bookworm" }
+          - { runner: ubuntu-24.04, target: x86_64-unknown-linux-gnu, container: "rust:1.100-bookworm" }
+          - { runner: ubuntu-24.04-arm, target: aarch64-unknown-linux-gnu, container: "rust:1.100-bookworm" }
           - { runner: macos-15, target: aarch64-apple-darwin, container: "" }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
@@ -27,7 +27,7 @@ jobs:
           persist-credentials: false
       - name: Install Rust
         if: ${{ !matrix.container }}
-        run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+        run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - name: Compare the tag with the crate's version
         run: |
           id=$(cargo pkgid --locked --package roomraft)

@@ -45,7 +45,7 @@ fn measure(options: &Options) -> Vec<Figure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let (cluster, etcd) = (runtime.block_on(Cluster::started(3, &[])), Etcd::start());
     let ours: Vec<u32> = cluster.nodes.iter().filter_map(test_support::process::Node::process).collect();
-    let theirs = etcd.as_ref().map(Etcd::processes).unwrap_or_default();
+    let theirs = etcd.as_ref().map_or_default(Etcd::processes);
     sleep(SETTLE);
     let seconds = options.number("--seconds", 10, 30);
     let (ours, theirs) = watch(&ours, &theirs, seconds);

@@ -62,7 +62,7 @@ fn measure(options: &Options) -> Vec<Figure> {
     for turn in 1..=options.number("--kills", 5, 20) {
         let outage = nodes::lose_leader(&mut cluster, REST);
         let beside = etcd.as_mut().map(|etcd| puts::lose_leader(etcd, REST));
-        let peer = beside.map(|peer| format!(", etcd {:.0} ms", peer.first)).unwrap_or_default();
+        let peer = beside.map_or_default(|peer| format!(", etcd {:.0} ms", peer.first));
         eprintln!("kill {turn}: a write is accepted after {:.0} ms{peer}", outage.first);
         ours.push(outage);
         theirs.extend(beside);

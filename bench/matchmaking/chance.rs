@@ -1,6 +1,6 @@
 //! Seeded random players, identical in every run.
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 pub struct Chance(StdRng);
 

@@ -34,7 +34,7 @@ pub fn print(bench: &str, figures: &[Figure], as_json: bool) {
         if as_json {
             println!("{}", figure.json(bench));
         } else {
-            let peer = figure.peer.map(|peer| format!(", peer {}", round(peer))).unwrap_or_default();
+            let peer = figure.peer.map_or_default(|peer| format!(", peer {}", round(peer)));
             println!("{:<58} {:>9} {}{peer}", figure.case, round(figure.ours), figure.unit);
         }
     }

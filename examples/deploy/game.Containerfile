@@ -2,7 +2,7 @@
 # Copy this file and its .dockerignore into a crate that has `roomraft = { path = "../roomraft" }`. There, run:
 #
 #   docker build -t arena -f game.Containerfile --build-arg GAME=arena --build-context roomraft=../roomraft .
-FROM docker.io/library/rust:1.95-slim-trixie AS build
+FROM docker.io/library/rust:1.100-slim-trixie AS build
 # All of the checkout that Cargo.toml names, and not its `target`. For a game with a [workspace], Cargo loads it all.
 COPY --from=roomraft Cargo.toml /source/roomraft/Cargo.toml
 COPY --from=roomraft bench /source/roomraft/bench

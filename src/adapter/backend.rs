@@ -92,7 +92,7 @@ impl Backend {
 
     /// The lasting conditions that only this adapter sees.
     pub(crate) fn problems(&self) -> Vec<HealthProblem> {
-        self.backend_node().map(BackendNode::problems).unwrap_or_default()
+        self.backend_node().map_or_default(BackendNode::problems)
     }
 
     /// The number of nodes, running or not; 0 if the backend has no list of them.

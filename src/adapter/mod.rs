@@ -140,7 +140,7 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     /// Raft measures them on its connections; a learner knows all of them a few seconds after the first call. Empty by
     /// default.
     fn round_trips(&self) -> BTreeMap<String, Duration> {
-        self.extras().map(|extras| extras.adapter.round_trips()).unwrap_or_default()
+        self.extras().map_or_default(|extras| extras.adapter.round_trips())
     }
 
     /// Registers a server as online, with a new lease. If the id was registered already, the rooms of the older epoch

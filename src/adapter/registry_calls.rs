@@ -212,7 +212,7 @@ impl<B: RegistryBackend> InternalRegistry for B {
 
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
         let own = self.node_id();
-        let members = self.roomraft_node().map(BackendNode::members).unwrap_or_default();
+        let members = self.roomraft_node().map_or_default(BackendNode::members);
         let voters: Vec<_> = members.iter().filter(|member| member.is_voter).map(|member| member.node_id).collect();
         if !voters.contains(&own) {
             return Ok(Vec::new());
@@ -232,7 +232,7 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     async fn unreached_servers(&self) -> AdapterResult<Vec<(ServerEpoch, String)>> {
-        let mut members = self.roomraft_node().map(BackendNode::members).unwrap_or_default();
+        let mut members = self.roomraft_node().map_or_default(BackendNode::members);
         members.retain(|member| member.unreached_at.is_some());
         if members.is_empty() {
             return Ok(Vec::new());

@@ -119,7 +119,7 @@ impl CertificateFile {
     }
 
     pub(crate) fn dns_names(&self) -> Vec<String> {
-        self.leaf().map(|leaf| leaf.valid_dns_names().map(str::to_owned).collect()).unwrap_or_default()
+        self.leaf().map_or_default(|leaf| leaf.valid_dns_names().map(str::to_owned).collect())
     }
 
     /// Verifies the chain at the start of its validity period, so that expiry causes no error here. [`ExpiryMonitor`]

@@ -35,7 +35,7 @@ fn count(report: &Value, fate: &str) -> usize {
 
 /// Formats a one-line summary of a drain report.
 fn summary(report: &Value) -> String {
-    let rooms = report["rooms"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let rooms = report["rooms"].as_array().map_or_default(Vec::as_slice);
     let mut targets: BTreeMap<String, usize> = BTreeMap::new();
     let mut players = 0;
     for room in rooms.iter().filter(|room| room["fate"] == "moved") {

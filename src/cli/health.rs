@@ -37,8 +37,8 @@ fn describe(problem: &Value) -> String {
     let names = |field| list(problem, field).map(output::cell).collect::<Vec<_>>().join(", ");
     let count = problem["count"].as_u64().filter(|count| *count > 1);
     let facts = [
-        ("type", problem["room_type"].as_str().map(printable::line).unwrap_or_default()),
-        ("affected:", count.map(|count| count.to_string()).unwrap_or_default()),
+        ("type", problem["room_type"].as_str().map_or_default(printable::line)),
+        ("affected:", count.map_or_default(|count| count.to_string())),
         ("rooms", names("rooms")),
         ("on", names("servers")),
     ];

@@ -71,7 +71,7 @@ fn failure(room: &Value) -> String {
     let reason = printable::line(reason.unwrap_or("each server ended while it tried"));
     // A retry resets the count.
     let attempts = failure["attempts"].as_u64().filter(|count| *count > 0);
-    let attempts = attempts.map(|count| format!(" at attempt {count}")).unwrap_or_default();
+    let attempts = attempts.map_or_default(|count| format!(" at attempt {count}"));
     format!(
         "{room_id} could not be restored{attempts} ({reason}): it is kept and retried later. To retry now: \
          `roomraft retry {room_id}`, or `--all` of them"

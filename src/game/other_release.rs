@@ -52,7 +52,7 @@ pub(super) fn restore<R: Room>(
         return defer(saved, true);
     }
     let room: R = saved::read(definition, saved, order)?;
-    let unknown = saved.get_mut("state").map(|state| UnknownFields::find(&room, state)).unwrap_or_default();
+    let unknown = saved.get_mut("state").map_or_default(|state| UnknownFields::find(&room, state));
     let keeps_unknown = definition.keeps_unknown_fields(&room);
     if may_defer && (keeps_unknown || !unknown.is_empty()) {
         return defer(saved, !unknown.nested.is_empty());

@@ -121,8 +121,8 @@ impl Addresses {
     /// Picks servers in this region first. The last pick is from another region if possible, in case this region fails.
     fn sample(&self) -> Vec<String> {
         let mut random = rand::rng();
-        let near = self.near.choose_multiple(&mut random, ANNOUNCED_MAX - usize::from(!self.far.is_empty()));
-        let far = self.far.choose_multiple(&mut random, ANNOUNCED_MAX - near.len());
+        let near = self.near.sample(&mut random, ANNOUNCED_MAX - usize::from(!self.far.is_empty()));
+        let far = self.far.sample(&mut random, ANNOUNCED_MAX - near.len());
         near.chain(far).map(|(_, address)| address.clone()).collect()
     }
 }

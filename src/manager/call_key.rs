@@ -44,7 +44,7 @@ pub(crate) enum KeyError {
 
 impl CallKey {
     pub(crate) fn new(key: &[u8], content: Option<&str>) -> Self {
-        Self { hash: hash(key), fingerprint: content.map(|content| hash(content.as_bytes())).unwrap_or_default() }
+        Self { hash: hash(key), fingerprint: content.map_or_default(|content| hash(content.as_bytes())) }
     }
 }
 

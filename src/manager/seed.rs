@@ -1,6 +1,6 @@
 //! The random choices of a call that several servers may attempt.
 
-use rand::Rng;
+use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 

@@ -113,7 +113,7 @@ impl Ticket {
         Self::new(players, skill)
             .with_region(region.map(str::to_owned))
             .with_round_trips(measured().take(1).flat_map(|all| all.keys()).filter_map(longest).collect())
-            .with_attributes(members.first().map(|member| member.attributes().clone()).unwrap_or_default())
+            .with_attributes(members.first().map_or_default(|member| member.attributes().clone()))
             .with_former_rooms(members.iter().flat_map(|member| member.former_rooms()).copied().collect())
     }
 

@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr, sync::Arc};
 
-use rand::Rng;
+use rand::RngExt;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::util::test_mode::NodeRng;
@@ -111,19 +111,23 @@ macro_rules! text_id {
 
 text_id!(
     /// The unique name of a game server.
-    ServerId, "server id"
+    ServerId,
+    "server id"
 );
 text_id!(
     /// The name of a room, unique in the cluster. The registry generates it, or checks that it is unused.
-    RoomId, "room id"
+    RoomId,
+    "room id"
 );
 text_id!(
     /// The name of a room type, such as `arena`.
-    RoomType, "room type"
+    RoomType,
+    "room type"
 );
 text_id!(
     /// A player's id; it stays the same across reconnects, wherever the room moves.
-    PlayerId, "player id"
+    PlayerId,
+    "player id"
 );
 
 impl RoomId {

@@ -2,12 +2,12 @@
 
 use async_trait::async_trait;
 use serde_json::json;
-use sha2::{Digest, Sha256};
 
 use super::login::ReloadingLogin;
 use crate::{
     gateway::{AuthError, AuthRequest, Authenticator, User},
     model::PlayerId,
+    util::hash::sha256_hex,
 };
 
 const TOKEN_PREFIX: &str = "guest:";
@@ -50,7 +50,7 @@ fn guest(token: &str) -> Result<User, AuthError> {
         let form = format!("a guest's token is {TOKEN_PREFIX:?} and at least {SECRET_CHARS_MIN} random characters");
         return Err(AuthError(form));
     }
-    let hash = format!("{:x}", Sha256::digest(token));
+    let hash = sha256_hex(token);
     let player_id = PlayerId::new([ID_PREFIX, &hash[..ID_DIGITS]].concat());
     Ok(User { player_id: player_id.map_err(|error| AuthError(error.to_string()))?, profile: json!({ "guest": true }) })
 }

@@ -81,7 +81,7 @@ pub(super) async fn admin(
         }
     };
     let audit = Audit {
-        from: caller.map(|Extension(Caller(address))| address.to_string()).unwrap_or_default(),
+        from: caller.map_or_default(|Extension(Caller(address))| address.to_string()),
         action: details.id.as_ref().map(|id| format!("{path}/{id}")).unwrap_or(path),
         to: details.to.as_ref().map(ToString::to_string),
         reason: details.reason.clone(),

@@ -114,7 +114,7 @@ fn entry(event: &DistributedEvent) -> Option<Entry> {
         (EventKind::ServerOffline, EventPayload::Reason(reason)) => ("server:offline", reason.clone()),
         (EventKind::ServerOffline, _) => ("server:offline", String::new()),
         (EventKind::RoomMigrated, EventPayload::Migrated { from_server, to_server }) => {
-            let from = from_server.as_ref().map(|from| format!("from {from} ")).unwrap_or_default();
+            let from = from_server.as_ref().map_or_default(|from| format!("from {from} "));
             ("room:migrated", format!("{from}to {to_server}"))
         }
         // `RoomUpdated` carries a reason only if the room could not be restored.

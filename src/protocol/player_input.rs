@@ -50,6 +50,6 @@ impl PlayerInput {
 
     /// The order of the keys in `data`.
     pub(crate) fn key_order(&self) -> KeyOrder {
-        self.text.as_ref().map(|text| KeyOrder::of(text.as_bytes())).unwrap_or_default()
+        self.text.as_ref().map_or_default(|text| KeyOrder::of(text.as_bytes()))
     }
 }

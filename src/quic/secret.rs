@@ -1,8 +1,7 @@
 //! The cluster secret, and the keys that are derived from it.
 
-use std::{fmt, path::Path, sync::Arc};
+use std::{alloc::System, fmt, path::Path, sync::Arc};
 
-use allocator_api2::alloc::System;
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use hkdf::Hkdf;
@@ -196,9 +195,10 @@ fn stretch(secret: &str) -> Result<[u8; 32], SecretError> {
     let mut key = [0; 32];
     // Use the system allocator, which returns these 64 MiB to the OS when they are freed. mimalloc would keep them, and
     // they would make up most of an idle node's memory.
-    let memory = allocator_api2::vec![in System; Block::new(); params.block_count()];
+    let mut memory = Vec::with_capacity_in(params.block_count(), System);
+    memory.resize(params.block_count(), Block::new());
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
-        .hash_password_into_with_memory(secret.as_bytes(), SALT, &mut key, memory)
+        .hash_password_into_with_memory(secret.as_bytes(), SALT, &mut key, memory.as_mut_slice())
         .map_err(failed)?;
     Ok(key)
 }

@@ -232,7 +232,7 @@ pub(super) fn peer_names(connection: &quinn::Connection) -> Vec<String> {
     let identity = connection.peer_identity().and_then(|any| any.downcast::<Vec<CertificateDer<'static>>>().ok());
     let first = identity.as_deref().and_then(|chain| chain.first());
     let certificate = first.and_then(|der| webpki::EndEntityCert::try_from(der).ok());
-    certificate.map(|certificate| certificate.valid_dns_names().map(str::to_owned).collect()).unwrap_or_default()
+    certificate.map_or_default(|certificate| certificate.valid_dns_names().map(str::to_owned).collect())
 }
 
 fn unusable(error: &impl ToString) -> TlsError {

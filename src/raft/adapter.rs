@@ -415,7 +415,7 @@ impl RegistryBackend for RaftAdapter {
     }
 
     fn round_trips_known(&self) -> BTreeMap<String, Duration> {
-        self.running().map(|node| node.round_trips()).unwrap_or_default()
+        self.running().map_or_default(|node| node.round_trips())
     }
 
     fn is_open(&self) -> bool {
@@ -534,11 +534,11 @@ impl BackendNode for RaftAdapter {
     }
 
     fn problems(&self) -> Vec<HealthProblem> {
-        self.running().map(|node| node.problems()).unwrap_or_default()
+        self.running().map_or_default(|node| node.problems())
     }
 
     fn members(&self) -> Vec<BackendMember> {
-        self.running().map(|node| node.backend_members()).unwrap_or_default()
+        self.running().map_or_default(|node| node.backend_members())
     }
 
     fn has_majority_stopped(&self) -> bool {
@@ -554,7 +554,7 @@ impl BackendNode for RaftAdapter {
     }
 
     fn read_other_clocks(&self) -> Vec<ClockRequest<'_>> {
-        self.running().as_ref().map(wall_clocks::ask_voters).unwrap_or_default()
+        self.running().as_ref().map_or_default(wall_clocks::ask_voters)
     }
 
     fn deliver_conditionally(&self, message: &mut DistributedEvent) -> Option<BoxFuture<'static, AdapterResult<bool>>> {

@@ -149,7 +149,7 @@ fn new_call(
         "json": records::json_text(call)?,
         "service": call.service,
         "bytes": number(call.bytes()),
-        "reply_to": reply_to.as_ref().map(ToString::to_string).unwrap_or_default(),
+        "reply_to": reply_to.as_ref().map_or_default(ToString::to_string),
         "attempts": attempts.to_string(),
         "unfinished": unfinished.to_string(),
         "error": error,

@@ -54,7 +54,7 @@ impl Registry {
         }
         let claimant = Arc::clone(claimant);
         if !own && !offered && !self.may_try(&claimant, number) {
-            let reason = registration.failure.as_ref().map(|failure| failure.reason.clone()).unwrap_or_default();
+            let reason = registration.failure.as_ref().map_or_default(|failure| failure.reason.clone());
             return Err(Rejection::RoomFailed { room_id: room_id.clone(), reason }.into());
         }
         if offered {

@@ -58,7 +58,7 @@ impl Registry {
         let due = || rooms.asleep.iter().take_while(|(wakes_at, _)| *wakes_at <= wall_ms);
         RoomSurvey {
             room_type: room_type.clone(),
-            failure: failure.map(|failure| failure.reason.clone()).unwrap_or_default(),
+            failure: failure.map_or_default(|failure| failure.reason.clone()),
             failed,
             orphaned,
             parked,

@@ -187,7 +187,7 @@ impl HostedRoom for RelayRoom {
 
     fn last_view(&self, _ctx: &RoomContext, player: Option<&Player>) -> LastView {
         let state = player.is_none().then(|| serde_json::to_string(&self.state).ok()).flatten();
-        state.map(|state| LastView::new(STATE, || state)).unwrap_or_default()
+        state.map_or_default(|state| LastView::new(STATE, || state))
     }
 
     fn save_text(&self, _ctx: &RoomContext) -> Result<Option<String>, RoomError> {

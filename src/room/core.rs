@@ -405,7 +405,7 @@ impl RoomCore {
         }
         state.spectators.insert(connection.id(), spectator);
         if connection.arrival().counts {
-            let mut packet = log.as_deref().map(Log::spectator_packet).unwrap_or_default();
+            let mut packet = log.as_deref().map_or_default(Log::spectator_packet);
             state.broadcasts.tell(&mut packet, LiveCounts::NEW, log.as_deref());
             self.outbox.send(connection.clone(), &packet.write());
         }

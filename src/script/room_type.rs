@@ -70,7 +70,7 @@ impl Definition<ScriptRoom> for ScriptType {
         let (json, new_notes) = upgraded.map_err(|fault| self.rules.report(None, Hook::Upgrade.into(), fault))?;
         // The restore still has to add the classes' new fields.
         let old_fields = ClassFields::deserialize(&notes["fields"]).unwrap_or_default();
-        *notes = new_notes.finish(&old_fields).map(|notes| notes.json).unwrap_or_default();
+        *notes = new_notes.finish(&old_fields).map_or_default(|notes| notes.json);
         Ok(json!(SavedRoom { json, ..saved }))
     }
 

@@ -12,7 +12,7 @@ pub(super) fn in_quorum(raft: &RaftAdapter, holds_lease: bool) -> Result<(), Str
     if status.cluster_id.is_none() {
         return Err("this node waits for its cluster to form".to_owned());
     }
-    let advice = status.majority_advice().map(|advice| format!(": {advice}")).unwrap_or_default();
+    let advice = status.majority_advice().map_or_default(|advice| format!(": {advice}"));
     if without_stale_leader(cluster_status(status), holds_lease).quorum {
         return Ok(());
     }

@@ -4,7 +4,7 @@ use rustls::crypto::{CryptoProvider, ring};
 
 /// Returns the ring provider, which needs only a C compiler to build. Callers pass it explicitly, because a process may
 /// link several providers and have no default.
-#[allow(deprecated, reason = "newer versions of rustls prefer aws-lc, which needs more than a C compiler")]
+#[expect(deprecated, reason = "rustls prefers aws-lc, which needs more than a C compiler")]
 pub(crate) fn provider() -> CryptoProvider {
     ring::default_provider()
 }

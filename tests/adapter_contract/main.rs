@@ -2,7 +2,6 @@
 //!
 //! To add a backend, write a function that starts it and add a `contract_tests!` line below.
 #![allow(unreachable_pub, missing_docs, reason = "nobody sees the items of a test binary")]
-#![expect(clippy::unwrap_used, reason = "a test fails by a panic")]
 
 mod backlog;
 mod calls;

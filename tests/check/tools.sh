@@ -66,7 +66,7 @@ report_missing_tools() {
 tools_in_reasons() { sed -n 's/^needs .*/\L&/p' | grep -owFf <(printf '%s\n' "${!remedies[@]}") | sort -u; }
 
 prepare_toolchain() {
-  has cargo || fail "cargo is missing: install Rust 1.95 or later (https://rustup.rs)"
+  has cargo || fail "cargo is missing: install Rust 1.100 or later (https://rustup.rs)"
   has cc || install gcc libc6-dev || fail "a C compiler is missing, which the crate ring needs: install gcc"
   has jq || install jq || fail "jq is missing: install it"
   cargo fmt --version >/dev/null 2>&1 || rustup component add rustfmt

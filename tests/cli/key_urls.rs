@@ -11,7 +11,6 @@ use flate2::{
     Compression,
     read::{GzEncoder, ZlibEncoder},
 };
-use jsonwebtoken::{Algorithm::ES256, EncodingKey, Header, encode, get_current_timestamp};
 use parking_lot::Mutex;
 use rcgen::{KeyPair, generate_simple_self_signed};
 use roomraft::client::{Client, ClientConfig};
@@ -22,6 +21,7 @@ use test_support::{
     player::Player,
     process::{Cluster, Node, http},
     redis::RedisServer,
+    tokens::{Signer, now_seconds},
     wait::until,
 };
 use tokio::{
@@ -45,9 +45,9 @@ impl Key {
     }
 
     fn token(&self, audience: &str) -> String {
-        let header = Header { kid: Some(self.0.to_owned()), ..Header::new(ES256) };
-        let claims = json!({ "sub": "ada", "aud": audience, "exp": get_current_timestamp() + 600 });
-        encode(&header, &claims, &EncodingKey::from_ec_der(&self.1.serialize_der())).expect("a token")
+        let header = json!({ "alg": "ES256", "kid": self.0 });
+        let claims = json!({ "sub": "ada", "aud": audience, "exp": now_seconds() + 600 });
+        Signer::Pair(&self.1).token(header, claims)
     }
 
     /// Logs in to `node` with a token signed by this key. On failure, returns the error code or the reason.
@@ -78,7 +78,9 @@ impl Provider {
         let folder = tempfile::tempdir().expect("a folder");
         fs::write(folder.path().join("ca.pem"), own.cert.pem()).expect("written");
         let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-        let tls = ServerConfig::builder().with_no_client_auth().with_single_cert(vec![own.cert.der().clone()], key);
+        let tls =
+            ServerConfig::builder_with_provider(test_support::tls::provider()).with_safe_default_protocol_versions();
+        let tls = tls.expect("versions").with_no_client_auth().with_single_cert(vec![own.cert.der().clone()], key);
         let tls = TlsAcceptor::from(Arc::new(tls.expect("its key")));
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let provider = Self { site: Arc::default(), port: listener.local_addr().expect("bound").port(), folder };

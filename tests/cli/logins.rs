@@ -3,10 +3,6 @@
 use std::fs;
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use jsonwebtoken::{
-    Algorithm::{self, ES256, EdDSA, HS256, HS512},
-    EncodingKey, Header, crypto, encode, get_current_timestamp,
-};
 use rcgen::{KeyPair, PKCS_ED25519};
 use roomraft::gateway::{Authenticator, SignedTokens};
 use serde_json::{Value, json};
@@ -14,6 +10,7 @@ use tempfile::TempDir;
 use test_support::{
     player::{CallError, Place, Player},
     process::Node,
+    tokens::{Signer, now_seconds},
     wait::until,
 };
 
@@ -31,9 +28,9 @@ impl Provider {
 
     /// A token of 16 KB, as for a user with many roles.
     fn token(&self, subject: &str, audience: &str) -> String {
-        let (expiry, roles) = (get_current_timestamp() + 600, "r".repeat(12_000));
+        let (expiry, roles) = (now_seconds() + 600, "r".repeat(12_000));
         let claims = json!({ "sub": subject, "aud": [audience, "account"], "exp": expiry, "roles": roles });
-        encode(&Header::new(ES256), &claims, &EncodingKey::from_ec_der(&self.0.serialize_der())).expect("a token")
+        Signer::Pair(&self.0).token(json!({ "alg": "ES256" }), claims)
     }
 
     async fn node(&self) -> (TempDir, Node) {
@@ -96,10 +93,8 @@ async fn key_file_is_reloaded_unless_it_is_invalid() {
 }
 
 /// Signs a token for user `ada` with the given header.
-fn with_header(header: &Value, key: &EncodingKey, algorithm: Algorithm) -> String {
-    let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 600 });
-    let message = [header, &claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-    format!("{message}.{}", crypto::sign(message.as_bytes(), key, algorithm).expect("a signature"))
+fn with_header(header: &Value, signer: Signer<'_>) -> String {
+    signer.token(header, json!({ "sub": "ada", "exp": now_seconds() + 600 }))
 }
 
 #[tokio::test]
@@ -110,7 +105,7 @@ async fn token_algorithm_may_be_named_eddsa_or_ed25519() {
         let key = json!({ "kty": "OKP", "crv": "Ed25519", "alg": of_key, "x": x });
         let tokens = SignedTokens::new(&key.to_string()).expect("a key");
         for header in [json!({ "alg": "EdDSA" }), json!({ "alg": "Ed25519" })] {
-            let by = |pair: &KeyPair| with_header(&header, &EncodingKey::from_ed_der(&pair.serialize_der()), EdDSA);
+            let by = |pair: &KeyPair| with_header(&header, Signer::Pair(pair));
             tokens.authenticate(&by(&pair)).await.expect("its own token");
             tokens.authenticate(&by(&other)).await.expect_err("another key's token");
         }
@@ -122,14 +117,14 @@ async fn token_error_names_the_invalid_header() {
     let secret = "a secret of the game's own accounts";
     let (shared, public) = (SignedTokens::from_secret(secret).expect("a key"), Provider::new());
     let key_set = SignedTokens::for_audiences(public.key_set(), ["game"]).expect("a key set");
-    let signed = |header, algorithm| with_header(&header, &EncodingKey::from_secret(secret.as_bytes()), algorithm);
-    shared.authenticate(&signed(json!({ "alg": "HS256", "x": 1 }), HS256)).await.expect("it is not critical");
-    let by_public_key = EncodingKey::from_secret(public.0.public_key_raw());
+    let signed = |header| with_header(&header, Signer::Secret(secret.as_bytes()));
+    shared.authenticate(&signed(json!({ "alg": "HS256", "x": 1 }))).await.expect("it is not critical");
+    let by_public_key = Signer::Secret(public.0.public_key_raw());
     for (tokens, token, words) in [
-        (&shared, signed(json!({ "alg": "HS256", "crit": ["x"], "x": 1 }), HS256), "crit"),
-        (&shared, signed(json!({ "alg": "HS512" }), HS512), r#"alg is "HS512", and the key is for [HS256]"#),
-        (&shared, signed(json!({ "alg": "none" }), HS256), r#"alg is "none""#),
-        (&key_set, with_header(&json!({ "alg": "HS256" }), &by_public_key, HS256), "the key is for [ES256]"),
+        (&shared, signed(json!({ "alg": "HS256", "crit": ["x"], "x": 1 })), "crit"),
+        (&shared, signed(json!({ "alg": "HS512" })), r#"alg is "HS512", and the key is for [HS256]"#),
+        (&shared, signed(json!({ "alg": "none" })), r#"alg is "none""#),
+        (&key_set, with_header(&json!({ "alg": "HS256" }), by_public_key), "the key is for [ES256]"),
     ] {
         let refusal = tokens.authenticate(&token).await.expect_err(words);
         assert!(refusal.0.contains(words), "{refusal}");

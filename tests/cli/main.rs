@@ -1,5 +1,4 @@
 //! Runs the `roomraft` binary and checks its exit codes, output and responses.
-#![expect(clippy::expect_used, reason = "a test fails by a panic")]
 
 mod application;
 mod backlog;

@@ -1,5 +1,4 @@
 //! The Rust game client.
-#![expect(clippy::expect_used, reason = "tests report failures by panicking")]
 
 mod features;
 mod frame_loop;

@@ -58,9 +58,9 @@ async fn stop(node: &mut Node) -> Option<i32> {
 async fn stops_in_turn_lose_nothing() {
     let mut cluster = Cluster::started(3, &ROOMS).await;
     let mut game = Game::on(&cluster, 2).await;
-    for place in 0..2 {
+    for node in &mut cluster.nodes[..2] {
         game.earn().await;
-        assert_eq!(stop(&mut cluster.nodes[place]).await, Some(0));
+        assert_eq!(stop(node).await, Some(0));
     }
     assert_eq!(stop(&mut cluster.nodes[2]).await, Some(0));
     cluster.start().await;
@@ -151,8 +151,8 @@ async fn stop_that_keeps_the_majority_pauses_no_room() {
 async fn paused_room_goes_on_when_the_majority_returns() {
     let mut cluster = Cluster::started(3, &ROOMS).await;
     let mut game = Game::on(&cluster, 2).await;
-    for place in 0..2 {
-        assert_eq!(stop(&mut cluster.nodes[place]).await, Some(0));
+    for node in &mut cluster.nodes[..2] {
+        assert_eq!(stop(node).await, Some(0));
     }
     cluster.start().await;
     game.earn().await;

@@ -1,7 +1,6 @@
 //! Fuzz tests: decoders must not panic or allocate excessively, and decoded values must round-trip.
 //!
 //! The inputs in `corpus` run unchanged and with random mutations. Add any input that exposes a bug there.
-#![expect(clippy::expect_used, reason = "a test fails by panicking")]
 
 mod check;
 mod corpus;

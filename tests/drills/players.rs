@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt, stream};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roomraft::{
     client::{Client, ClientConfig, Event, JoinOptions},
     model::{RoomId, RoomType},
@@ -131,7 +131,7 @@ fn guild(number: usize) -> Target {
     by_id(RoomId::named("guild", &format!("g{number}")).unwrap())
 }
 
-pub fn new_room(room_type: &str, random: &mut impl Rng) -> Target {
+pub fn new_room(room_type: &str, random: &mut impl RngExt) -> Target {
     let unshared = [("match", random.random::<u32>())].into_iter().collect();
     (format!("a new {room_type}"), JoinOptions::room_type(RoomType::new(room_type).unwrap()).metadata(unshared))
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use futures_util::future::{join, join_all};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roomraft::{
     adapter::{Consistency, DistributedAdapter, MemoryAdapter, RegistryBackend},
     internals::{NewEndings, internal_registry},

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use jsonwebtoken::{Algorithm, EncodingKey, crypto::sign};
 use roomraft::{
     game::{Room, Step},
     gateway::{Authenticator, SignedTokens},
@@ -12,7 +10,7 @@ use roomraft::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use test_support::wait::DEADLINE;
+use test_support::{tokens::signed_with_secret, wait::DEADLINE};
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
@@ -164,9 +162,7 @@ async fn malformed_json_gets_an_error_response() {
 async fn token_may_contain_lone_surrogates_except_in_its_subject() {
     const SECRET: &str = "a secret of the game's own accounts";
     let login = async |claims: &str| {
-        let signed = [r#"{"alg":"HS256"}"#, claims].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
-        let signature = sign(signed.as_bytes(), &EncodingKey::from_secret(SECRET.as_bytes()), Algorithm::HS256);
-        let token = format!("{signed}.{}", signature.expect("a signature"));
+        let token = signed_with_secret(SECRET, claims);
         SignedTokens::from_secret(SECRET).expect("a key").authenticate(&token).await
     };
     let user = login(r#"{"sub":"ada","exp":99999999999.0,"name":"Ada \ud83d"}"#).await.expect("a login");

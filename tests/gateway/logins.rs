@@ -175,7 +175,7 @@ async fn standby_copy_preserves_logins_across_a_crash() {
     a.manager().adapter().disconnect().await.expect("memory");
     ada.cut();
     let restored = async || b.manager().room(room.id()).filter(|room| room.player_count() == 1).ok_or("not yet");
-    assert!(login(&until("the takeover", restored).await, &place) == Login::User(profile));
+    assert_eq!(login(&until("the takeover", restored).await, &place), Login::User(profile));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -272,7 +272,7 @@ fn restart_keeps_up_to_256_kib_of_logins() {
     }
     room.restart();
     let logins: Vec<Login> = room.context().players().iter().map(prelude::Player::login).collect();
-    assert!(logins == [login.clone(), login, Login::Unknown]);
+    assert_eq!(logins, [login.clone(), login, Login::Unknown]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,5 +1,4 @@
 //! Gateway and server tests over real sockets. Servers that share a memory backend form a cluster.
-#![expect(clippy::expect_used, reason = "a helper of a test that cannot go on fails it")]
 
 mod address_budgets;
 mod admission;

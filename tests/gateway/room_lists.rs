@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roomraft::{
     adapter::{Consistency, DistributedAdapter, MemoryAdapter},
     model::{RoomQuery, RoomRegistration},

@@ -62,7 +62,7 @@ async fn tell(manager: &DistributedRoomManager, number: u64, data: Value) -> Res
 
 async fn saved(manager: &DistributedRoomManager, number: u64) -> Value {
     let snapshot = manager.adapter().load_snapshot(&guild(number)).await.expect("a backend");
-    snapshot.map(|snapshot| snapshot.state).unwrap_or_default()
+    snapshot.map_or_default(|snapshot| snapshot.state)
 }
 
 async fn all_have(manager: &DistributedRoomManager, guilds: u64, coins: u32) {

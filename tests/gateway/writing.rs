@@ -8,7 +8,7 @@ use std::{
 use async_trait::async_trait;
 use futures_util::SinkExt;
 use parking_lot::Mutex;
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use roomraft::{
     adapter::MemoryAdapter,
     gateway::{GatewayConfig, GatewayTls},

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use nix::sys::signal::Signal;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::{Instant, sleep_until};
 
 use crate::{cluster::Cluster, process::Order};

@@ -1,6 +1,5 @@
 //! Tests of the registry's rules, and property tests over random sequences of commands.
 #![allow(unreachable_pub, missing_docs, reason = "nobody sees the items of a test binary")]
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by a panic")]
 
 mod endings;
 mod exactly_once;

@@ -48,7 +48,7 @@ fn used_paths(module: &[String], file: &Path, with_tests: bool) -> Vec<Module> {
 
 fn find_paths(tokens: TokenStream, module: &[String], with_tests: bool, used: &mut Vec<Module>) {
     let tokens: Vec<TokenTree> = tokens.into_iter().collect();
-    let word = |place: Option<usize>| place.map(|place| tokens[place].to_string()).unwrap_or_default();
+    let word = |place: Option<usize>| place.map_or_default(|place| tokens[place].to_string());
     for (place, token) in tokens.iter().enumerate() {
         match token {
             TokenTree::Group(body) if word(place.checked_sub(2)) == "mod" => {

@@ -1,6 +1,5 @@
 //! Checks the repository's own files: the code map, the manual and its example commands, the SDK packages, and
 //! `tests/run`.
-#![expect(clippy::expect_used, reason = "tests report failures by panicking")]
 
 mod check;
 mod code_map;

@@ -1,5 +1,4 @@
 //! Tests of rooms and the room manager. Managers that share a memory backend form a cluster.
-#![expect(clippy::expect_used, reason = "a helper of a test that cannot go on fails it")]
 
 mod admission;
 mod as_bincode;

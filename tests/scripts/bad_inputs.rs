@@ -1,7 +1,7 @@
 //! Generated moves, bad inputs and faults. No input undoes another player's answered move, which the test itself lists.
 
 use rand::{
-    Rng, SeedableRng,
+    RngExt, SeedableRng,
     rngs::StdRng,
     seq::{IndexedRandom, SliceRandom},
 };

@@ -2,7 +2,6 @@
 
 use std::{fs, path::Path, time::SystemTime};
 
-use jsonwebtoken::{EncodingKey, Header, encode, get_current_timestamp};
 use roomraft::{
     client::{Client, ClientConfig, Event, Events, JoinOptions, Joined},
     model::{RoomId, RoomType},
@@ -13,6 +12,7 @@ use test_support::{
     player::Player,
     process::{Cluster, Node},
     standby::standby_bytes,
+    tokens::{now_seconds, signed_with_secret},
     wait::{DEADLINE, until},
     web_backend::{BACKEND_KEY, persist},
     witnesses,
@@ -97,8 +97,8 @@ pub(crate) fn require_logins(cluster: &mut Cluster) {
 }
 
 pub(crate) fn signed(player_id: &str) -> String {
-    let claims = json!({ "sub": player_id, "exp": get_current_timestamp() + 600 });
-    encode(&Header::default(), &claims, &EncodingKey::from_secret(LOGIN_KEY.as_bytes())).expect("a token")
+    let claims = json!({ "sub": player_id, "exp": now_seconds() + 600 });
+    signed_with_secret(LOGIN_KEY, claims)
 }
 
 /// The error is the reason of the refusal.

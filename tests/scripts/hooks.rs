@@ -1,6 +1,5 @@
 //! A script is a whole room.
 
-use jsonwebtoken::{EncodingKey, Header, encode, get_current_timestamp};
 use roomraft::{
     axum::{self, Json, Router, routing::post},
     client::{Event, JoinOptions},
@@ -10,6 +9,7 @@ use test_support::{
     manual::snippet,
     player::Player,
     queues::Seeker,
+    tokens::{now_seconds, signed_with_secret},
     wait::{DEADLINE, until},
     web_backend::call,
 };
@@ -82,8 +82,8 @@ async fn a_queue_gives_teams_to_players_with_logins() {
     cluster.nodes[0].set_variable("ROOMRAFT_JWT_SECRET_FILE", "key");
     cluster.start().await;
     let seek = async |name: &str| {
-        let claims = json!({ "sub": name, "rank": 7, "exp": get_current_timestamp() + 600 });
-        let token = encode(&Header::default(), &claims, &EncodingKey::from_secret(secret.as_bytes())).expect("a token");
+        let claims = json!({ "sub": name, "rank": 7, "exp": now_seconds() + 600 });
+        let token = signed_with_secret(secret, claims);
         Seeker::enter(&cluster.any().gateway, Some(&token), json!({ "queue": "game" })).await.expect("a ticket")
     };
     let (ada, bob) = (seek("ada").await, seek("bob").await);

@@ -1,5 +1,4 @@
 //! Tests of rooms whose rules are a script, on real nodes. Those with the other clients are in `tests/sdk`.
-#![expect(clippy::expect_used, reason = "a helper of a test that cannot go on fails it")]
 
 mod bad_inputs;
 mod bugs;

@@ -1,6 +1,6 @@
 //! Generated inputs and restores: a room has the same state with and without the restores.
 
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use roomraft::client::Event;
 use serde_json::{Value, json};
 use test_support::{command::number_variable, process::Cluster, web_backend::post};

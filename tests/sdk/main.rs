@@ -2,7 +2,6 @@
 //! including crashes.
 //!
 //! These tests need external programs, so they are ignored by default. `tests/run` runs them.
-#![expect(clippy::expect_used, reason = "a test fails by a panic")]
 
 mod archives;
 mod arena;

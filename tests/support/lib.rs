@@ -35,6 +35,7 @@ pub mod soak;
 pub mod standby;
 pub mod steady_player;
 pub mod tls;
+pub mod tokens;
 pub mod wait;
 pub mod web_backend;
 pub mod witnesses;

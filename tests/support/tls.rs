@@ -2,7 +2,10 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use rustls::{ClientConfig, RootCertStore, crypto::ring::default_provider};
+use rustls::{
+    ClientConfig, RootCertStore,
+    crypto::{CryptoProvider, ring},
+};
 use tempfile::TempDir;
 use tokio_tungstenite::Connector;
 
@@ -29,7 +32,12 @@ impl SelfSigned {
 pub fn trust(der: Vec<u8>) -> Connector {
     let mut roots = RootCertStore::empty();
     roots.add(der.into()).expect("a certificate");
-    let config = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+    let config = ClientConfig::builder_with_provider(provider());
     let config = config.with_safe_default_protocol_versions().expect("versions").with_root_certificates(roots);
     Connector::Rustls(Arc::new(config.with_no_client_auth()))
+}
+
+#[expect(deprecated, reason = "the library uses ring too")]
+pub fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
 }

@@ -1,5 +1,4 @@
 //! Tests of the built-in room `sync`. Its source is compiled here once more, which shows that it needs only the public API.
-#![expect(clippy::expect_used, reason = "a helper of a test that cannot go on fails it")]
 
 mod client;
 mod nodes;

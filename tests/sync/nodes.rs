@@ -7,7 +7,6 @@ use std::{
 };
 
 use futures_util::future::{join5, try_join_all};
-use jsonwebtoken::{EncodingKey, Header, encode, get_current_timestamp};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -19,6 +18,7 @@ use test_support::{
     redis::RedisServer,
     releases::Release,
     standby::standby_bytes,
+    tokens::{now_seconds, signed_with_secret},
     wait::until,
 };
 
@@ -309,8 +309,8 @@ async fn a_spectator_sees_nothing_hidden_even_with_the_login_of_the_host() {
     std::fs::write(&key, secret).expect("written");
     let (_folder, node) =
         node(&["--room", "quiz=sync,spectators=1", "--jwt-secret-file", key.path().to_str().expect("text")]).await;
-    let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 600 });
-    let token = encode(&Header::default(), &claims, &EncodingKey::from_secret(secret.as_bytes())).expect("a token");
+    let claims = json!({ "sub": "ada", "exp": now_seconds() + 600 });
+    let token = signed_with_secret(secret, claims);
     let enter = async |input: Value| {
         let mut line = Player::connect(&node.gateway).await.expect("a connection");
         line.call("Authenticate", json!({ "token": token })).await.expect("a login");

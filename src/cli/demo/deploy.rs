@@ -69,7 +69,7 @@ pub(super) async fn deploy(cluster: &mut Cluster, nodes: usize, players: usize) 
         playing.spawn(boxed(play(gateways, turns.clone())));
     }
     sleep(CALM).await;
-    let ops = cluster.living().next().map(|node| node.ops.clone()).unwrap_or_default();
+    let ops = cluster.living().next().map_or_default(|node| node.ops.clone());
     let before = rooms(&ops).await?;
     let mut impact = Impact { players, rooms: before.len(), ..Impact::default() };
     tell(format!("{players} players in {} rooms say 20 numbers a second each", impact.rooms));

@@ -91,7 +91,7 @@ async fn view(State(shared): State<Arc<Shared>>) -> Json<Value> {
         if rooms.is_empty()
             && let Ok(mut listed) = watch::get(&place.ops, "/rooms").await
         {
-            rooms = listed["rooms"].as_array_mut().map(std::mem::take).unwrap_or_default();
+            rooms = listed["rooms"].as_array_mut().map_or_default(std::mem::take);
         }
     }
     let node = |(place, lives): (&Place, bool)| {

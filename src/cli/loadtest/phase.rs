@@ -186,7 +186,7 @@ impl Caller {
             sender.send_message(*number, text).await?;
             receiver.wait_for_message(*number).await?;
             task.tally.record(sent_at.elapsed());
-            std::mem::swap(&mut sender, &mut receiver);
+            (sender, receiver) = (receiver, sender);
         }
     }
 }

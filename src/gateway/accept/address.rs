@@ -109,7 +109,7 @@ pub(in crate::gateway) fn client_hash(sender: Sender, headers: &HeaderMap) -> u6
         for value in headers.get_all(name) {
             hash.update([0]);
             hash.update(name);
-            hash.update([b':']);
+            hash.update(*b":");
             hash.update(value.as_bytes());
         }
     }

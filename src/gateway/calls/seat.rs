@@ -126,7 +126,7 @@ impl Seat {
     pub(super) fn end_session(&mut self) -> Vec<PlayerMessage> {
         self.has_dropped = false;
         self.counted = None;
-        self.session.take().map(|session| session.take_unhandled()).unwrap_or_default()
+        self.session.take().map_or_default(|session| session.take_unhandled())
     }
 
     /// Sets whether the player's connection is entering the same room again.

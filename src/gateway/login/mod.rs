@@ -1,5 +1,6 @@
 //! Authentication of players.
 
+mod claims;
 mod key;
 pub(super) mod signed_tokens;
 mod token_header;

@@ -1,14 +1,13 @@
 //! Authentication with tokens signed by the game's account service (JWT, RFC 7519).
 
-use std::{fmt, sync::Once};
+use std::{fmt, sync::Once, time::UNIX_EPOCH};
 
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use jsonwebtoken::{DecodingKey, Validation, decode, errors::ErrorKind};
-use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::{
+    claims::RegisteredClaims,
     key::{Key, KeyFile},
     token_header::{NO_TOKEN, signed_payload},
 };
@@ -116,50 +115,24 @@ impl SignedTokens {
         header.is_some_and(|header| !self.keys.iter().any(|key| header.chooses(key)))
     }
 
-    /// Validation rules for the claims only. The caller must have verified the signature.
-    fn claim_rules(&self) -> Validation {
-        let mut accepted = Validation::default();
-        accepted.insecure_disable_signature_validation();
-        accepted.validate_nbf = true;
-        accepted.validate_aud = !self.audiences.is_empty();
-        // Mark the claims as required, because `jsonwebtoken` does not check a claim that the token omits.
-        let mut required = vec!["exp", "sub"];
-        if !self.audiences.is_empty() {
-            accepted.set_audience(&self.audiences);
-            required.push("aud");
-        }
-        if !self.issuers.is_empty() {
-            accepted.set_issuer(&self.issuers);
-            required.push("iss");
-        }
-        accepted.set_required_spec_claims(&required);
-        accepted
-    }
-
-    fn verified_claims(&self, token: &str) -> Result<Value, String> {
-        if !self.has_keys() {
-            return Err(AuthError::without_keys().0);
-        }
-        let payload = signed_payload(token, &self.keys)?;
-        // Wrap the claims in a dummy token: `jsonwebtoken` needs a header, and may not know the real algorithm.
-        let unsigned = format!("{}.{payload}.", URL_SAFE_NO_PAD.encode(r#"{"alg":"HS256"}"#));
-        decode::<IgnoredAny>(&unsigned, &DecodingKey::from_secret(&[]), &self.claim_rules())
-            .map_err(|error| problem(error.kind()))?;
-        claims(payload).ok_or_else(|| NO_TOKEN.to_owned())
-    }
-
     fn user(&self, token: &str) -> Result<User, AuthError> {
-        let claims = self.verified_claims(token).map_err(AuthError)?;
-        if self.audiences.is_empty() && !claims["aud"].is_null() {
-            return Err(unexpected_audience(&claims["aud"]));
+        if !self.has_keys() {
+            return Err(AuthError::without_keys());
         }
-        // `jsonwebtoken` ignores a non-numeric `nbf`.
-        if !(claims["nbf"].is_null() || claims["nbf"].is_number()) {
-            return Err(AuthError("the token's nbf is not a time".to_owned()));
+        let no_token = || AuthError(NO_TOKEN.to_owned());
+        let payload = signed_payload(token, &self.keys).map_err(AuthError)?;
+        let payload = URL_SAFE_NO_PAD.decode(payload).map_err(|_| no_token())?;
+        let registered: RegisteredClaims = serde_json::from_slice(&payload).map_err(|_| no_token())?;
+        let now_seconds = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64();
+        let subject = registered.check(&self.audiences, &self.issuers, now_seconds).map_err(AuthError)?;
+        // A user's name may end in a lone UTF-16 surrogate.
+        let profile = lenient::parse(&payload).ok().filter(Value::is_object).ok_or_else(no_token)?;
+        if self.audiences.is_empty() && !profile["aud"].is_null() {
+            return Err(unexpected_audience(&profile["aud"]));
         }
-        let player_id = PlayerId::new(claims["sub"].as_str().unwrap_or_default());
+        let player_id = PlayerId::new(subject);
         let player_id = player_id.map_err(|error| AuthError(format!("the token's sub is not a player id: {error}")))?;
-        Ok(User { player_id, profile: claims })
+        Ok(User { player_id, profile })
     }
 }
 
@@ -173,23 +146,6 @@ fn unexpected_audience(audience: &Value) -> AuthError {
         );
     });
     AuthError("the token has an aud, and this server has no --jwt-audience".to_owned())
-}
-
-/// Parses the claims of a verified token. Parsing is lenient, because a user's name may end in a lone UTF-16 surrogate.
-/// `jsonwebtoken` has already parsed `sub`, `aud` and `iss` strictly.
-fn claims(payload: &str) -> Option<Value> {
-    lenient::parse(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()
-}
-
-fn problem(kind: &ErrorKind) -> String {
-    match kind {
-        ErrorKind::ExpiredSignature => "the token has expired: get a new one".to_owned(),
-        ErrorKind::ImmatureSignature => "the token is not valid yet".to_owned(),
-        ErrorKind::InvalidAudience => "the token's aud is not this game's audience".to_owned(),
-        ErrorKind::InvalidIssuer => "the token's iss is not this game's issuer".to_owned(),
-        ErrorKind::MissingRequiredClaim(name) => format!("the token has no {name}"),
-        _ => NO_TOKEN.to_owned(),
-    }
 }
 
 #[async_trait]
@@ -214,25 +170,22 @@ impl fmt::Debug for SignedTokens {
 
 #[cfg(test)]
 mod tests {
-    use jsonwebtoken::{
-        Algorithm::{ES256, ES384, EdDSA, HS256},
-        EncodingKey, Header, encode, get_current_timestamp,
-    };
     use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ED25519};
     use serde_json::json;
+    use test_support::tokens::{Signer, now_seconds, signed_with_secret};
 
     use super::*;
 
     const SECRET: &str = "a secret of the game's own accounts";
 
     fn signed(claims: &Value) -> String {
-        encode(&Header::new(HS256), claims, &EncodingKey::from_secret(SECRET.as_bytes())).expect("a token")
+        signed_with_secret(SECRET, claims)
     }
 
     #[test]
     fn valid_token_yields_player_id_and_claims() {
         let tokens = SignedTokens::from_secret(SECRET).expect("a key");
-        let end = get_current_timestamp() + 60;
+        let end = now_seconds() + 60;
         let claims = json!({ "sub": "ada", "exp": end, "name": "Ada" });
         let user = tokens.user(&signed(&claims)).expect("she may come in");
         assert_eq!((user.player_id.as_str(), user.profile), ("ada", claims));
@@ -241,13 +194,9 @@ mod tests {
     #[test]
     fn invalid_tokens_are_rejected_with_a_reason() {
         let tokens = SignedTokens::from_secret(SECRET).expect("a key");
-        let now = get_current_timestamp();
+        let now = now_seconds();
         let unsigned = "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhZGEiLCJleHAiOjk5OTk5OTk5OTl9.";
-        let foreign = encode(
-            &Header::new(HS256),
-            &json!({ "sub": "ada", "exp": now + 60 }),
-            &EncodingKey::from_secret(b"another secret"),
-        );
+        let foreign = signed_with_secret("another secret", json!({ "sub": "ada", "exp": now + 60 }));
         let cases = [
             (signed(&json!({ "sub": "ada", "exp": now - 120 })), "has expired"),
             (signed(&json!({ "sub": "ada" })), "no exp"),
@@ -257,7 +206,7 @@ mod tests {
             (signed(&json!({ "sub": "ada", "exp": now + 600, "nbf": now + 300 })), "not valid yet"),
             (signed(&json!({ "sub": "ada", "exp": now + 600, "nbf": "later" })), "nbf"),
             (signed(&json!({ "sub": "ada", "exp": now + 60, "aud": "forum" })), "--jwt-audience"),
-            (foreign.expect("a token"), "not signed"),
+            (foreign, "not signed"),
             (unsigned.to_owned(), "its alg is \"none\""),
             ("hello".to_owned(), "not a token"),
         ];
@@ -270,8 +219,7 @@ mod tests {
     #[test]
     fn configured_audience_and_issuer_are_enforced() {
         let tokens = SignedTokens::from_secret(SECRET).expect("a key").issued_for(["game"]).issued_by(["accounts"]);
-        let good =
-            json!({ "sub": "ada", "exp": get_current_timestamp() + 60, "aud": ["shop", "game"], "iss": "accounts" });
+        let good = json!({ "sub": "ada", "exp": now_seconds() + 60, "aud": ["shop", "game"], "iss": "accounts" });
         assert!(tokens.user(&signed(&good)).is_ok());
         for claim in ["aud", "iss"] {
             for wrong in [json!("other"), json!([]), Value::Null] {
@@ -293,9 +241,9 @@ mod tests {
         assert!(SignedTokens::new(&set).unwrap_err().0.contains("--jwt-audience"));
         let tokens = SignedTokens::for_audiences(set, ["game"]).expect("a key set");
         let login = |kid: Option<&str>, pair: &KeyPair| {
-            let header = Header { kid: kid.map(str::to_owned), ..Header::new(ES256) };
-            let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 60, "aud": "game" });
-            tokens.user(&encode(&header, &claims, &EncodingKey::from_ec_der(&pair.serialize_der())).expect("a token"))
+            let header = json!({ "alg": "ES256", "kid": kid });
+            let claims = json!({ "sub": "ada", "exp": now_seconds() + 60, "aud": "game" });
+            tokens.user(&Signer::Pair(pair).token(header, claims))
         };
         assert!(login(Some("old"), &old).is_ok() && login(Some("new"), &new).is_ok() && login(None, &new).is_ok());
         assert!(login(Some("old"), &new).unwrap_err().0.contains("not signed"));
@@ -304,19 +252,15 @@ mod tests {
 
     #[test]
     fn public_key_accepts_only_genuine_signatures() {
-        let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 60 });
-        let kinds = [(&PKCS_ECDSA_P256_SHA256, ES256), (&PKCS_ECDSA_P384_SHA384, ES384), (&PKCS_ED25519, EdDSA)];
+        let claims = json!({ "sub": "ada", "exp": now_seconds() + 60 });
+        let kinds = [(&PKCS_ECDSA_P256_SHA256, "ES256"), (&PKCS_ECDSA_P384_SHA384, "ES384"), (&PKCS_ED25519, "EdDSA")];
         for (kind, algorithm) in kinds {
             let pair = KeyPair::generate_for(kind).expect("a key");
             let tokens = SignedTokens::new(&pair.public_key_pem()).expect("a public key");
-            let der = pair.serialize_der();
-            let private =
-                if algorithm == EdDSA { EncodingKey::from_ed_der(&der) } else { EncodingKey::from_ec_der(&der) };
-            let token = encode(&Header::new(algorithm), &claims, &private).expect("a token");
+            let token = Signer::Pair(&pair).token(json!({ "alg": algorithm }), &claims);
             assert_eq!(tokens.user(&token).map(|user| user.player_id.to_string()), Ok("ada".to_owned()));
             // A token that uses the public key as its HS256 secret must be rejected.
-            let forged = EncodingKey::from_secret(pair.public_key_pem().as_bytes());
-            let forged = encode(&Header::new(HS256), &claims, &forged).expect("a token");
+            let forged = signed_with_secret(&pair.public_key_pem(), &claims);
             assert!(tokens.user(&forged).is_err());
             let refused = SignedTokens::new(&pair.serialize_pem()).expect_err("a private key");
             assert!(refused.to_string().contains("private"));

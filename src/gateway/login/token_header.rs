@@ -1,12 +1,9 @@
 //! The header of a signed token, and the check of its signature (RFC 7515).
-//!
-//! `jsonwebtoken` supports neither the algorithm name `Ed25519` nor `crit`, so the header is parsed here.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use jsonwebtoken::crypto;
 use serde::{Deserialize, de::IgnoredAny};
 
-use super::key::{Key, algorithm};
+use super::key::{Algorithm, Key};
 
 pub(super) const NO_TOKEN: &str = "this is not a token";
 const NOT_SIGNED: &str = "the token is not signed with this game's key";
@@ -41,16 +38,14 @@ pub(super) fn signed_payload<'t>(token: &'t str, keys: &[Key]) -> Result<&'t str
         return Err("the token's crit header names an extension that is not supported".to_owned());
     }
     let alg: String = header.alg.chars().take(ALG_CHARS_MAX).collect();
-    let mut chosen: Vec<&Key> = keys.iter().filter(|key| header.chooses(key)).collect();
+    let chosen: Vec<&Key> = keys.iter().filter(|key| header.chooses(key)).collect();
     let Some(&first) = chosen.first() else {
         return Err(format!("the token's kid names no key of this game's key set; its alg is {alg:?}"));
     };
     let is_allowed = |used: &_| chosen.iter().any(|key| key.algorithms.contains(used));
-    let Some(used) = algorithm(&header.alg).filter(is_allowed) else {
+    let Some(used) = Algorithm::named(&header.alg).filter(is_allowed) else {
         return Err(format!("{NOT_SIGNED}: its alg is {alg:?}, and the key is for {:?}", first.algorithms));
     };
-    // Without this filter, `jsonwebtoken` would use a public key as an HS256 secret.
-    chosen.retain(|key| key.algorithms.contains(&used));
-    let has_signed = |key: &Key| crypto::verify(signature, message.as_bytes(), &key.verifier, used).unwrap_or(false);
+    let has_signed = |key: &Key| key.has_signed(message.as_bytes(), signature, used);
     if chosen.into_iter().any(has_signed) { Ok(payload) } else { Err(NOT_SIGNED.to_owned()) }
 }

@@ -7,7 +7,6 @@
 use std::{sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{Joins, pending_rooms::Group, seats::seat_target};
@@ -28,7 +27,7 @@ use crate::{
         JoinError, JoinRequest, JoinTarget,
         entry::{attempt::Join, budget::RoomBudget},
     },
-    util::key_order::KeyOrder,
+    util::{hash::sha256_hex, key_order::KeyOrder},
 };
 
 /// Other players may fill a new room before its creator has a seat.
@@ -230,7 +229,7 @@ impl Search<'_> {
     /// A hash, since metadata can be longer than a key.
     fn lock_key(&self) -> String {
         let wanted = json!([self.choice.room_type, self.choice.metadata]).to_string();
-        format!("roomraft:new-room:{:x}", Sha256::digest(wanted))
+        format!("roomraft:new-room:{}", sha256_hex(wanted))
     }
 }
 

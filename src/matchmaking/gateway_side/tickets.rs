@@ -178,7 +178,7 @@ impl Tickets {
     }
 
     pub(super) fn take_unsent(&mut self) -> Vec<Update> {
-        self.unsent.as_mut().map(std::mem::take).unwrap_or_default()
+        self.unsent.as_mut().map_or_default(std::mem::take)
     }
 
     /// Sends the `$waiting` messages and pings that are due, and queues liveness changes for the owner.

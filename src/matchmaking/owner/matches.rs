@@ -142,7 +142,7 @@ impl Matches {
             *until = now + RESUME_MAX;
         }
         let seats = report.seats.clone();
-        let before = known.report.replace(report).map(|report| report.seats).unwrap_or_default();
+        let before = known.report.replace(report).map_or_default(|report| report.seats);
         for (player_id, seat_id) in before.iter().filter(|seat| !seats.contains(seat)) {
             unseat(&mut self.seats, player_id, *seat_id);
         }

@@ -89,7 +89,7 @@ impl WaitingList {
         let player_id = new.id.player_id.clone();
         let party = new.party.clone();
         let group = party.as_ref().and_then(|party| self.parties.get(&party.code));
-        let mut entries = group.map(|group| group.entries.clone()).unwrap_or_default();
+        let mut entries = group.map_or_default(|group| group.entries.clone());
         if entries.len() >= ENTRIES_MAX {
             return Err(Refusal::PartyDisagrees);
         }

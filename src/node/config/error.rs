@@ -46,7 +46,7 @@ pub(crate) fn clap_line(error: &clap::Error) -> String {
     let body = text.split("\n\n").next().unwrap_or_default();
     let body = without_passwords(body.strip_prefix("error: ").unwrap_or(body));
     let variable = error.get(ContextKind::InvalidArg).zip(error.get(ContextKind::InvalidValue)).and_then(variable);
-    let place = variable.map(|name| format!(" (from {name})")).unwrap_or_default();
+    let place = variable.map_or_default(|name| format!(" (from {name})"));
     if let Some(ContextValue::String(value)) = error.get(ContextKind::InvalidValue)
         && let Some(problem) = flaw::of_setting(value)
     {

@@ -106,6 +106,6 @@ fn place(given: &NodeArguments) -> Result<Place, ConfigError> {
 fn router(given: &NodeArguments) -> Result<LoadBalancedRouter, ConfigError> {
     let strategy = given.strategy.as_deref().map(|name| parsed("strategy", name)).transpose()?;
     let percent = number("local-preference-percent", given.local_preference_percent, 80_u8, 0..=100)?;
-    let router = strategy.map(LoadBalancedRouter::new).unwrap_or_default();
+    let router = strategy.map_or_default(LoadBalancedRouter::new);
     Ok(router.prefer_local(given.prefer_local.unwrap_or(true)).local_preference_threshold(f64::from(percent) / 100.0))
 }

@@ -196,7 +196,7 @@ impl NodeConfig {
     pub(crate) fn operators_tokens(&self) -> Vec<String> {
         match (&self.ops_token, self.secret()) {
             (Some(token), _) => vec![token.clone()],
-            (None, secret) => secret.map(ClusterSecret::accepted_ops_tokens).unwrap_or_default(),
+            (None, secret) => secret.map_or_default(ClusterSecret::accepted_ops_tokens),
         }
     }
 

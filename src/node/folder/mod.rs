@@ -80,7 +80,7 @@ async fn try_to_answer(folder: Arc<Folder>, request: Request) -> io::Result<Resp
         Found::Directory => {
             // Relative, since a proxy may have removed a prefix.
             let name = request.uri().path().rsplit('/').next().unwrap_or_default();
-            let query = request.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
+            let query = request.uri().query().map_or_default(|query| format!("?{query}"));
             Ok((StatusCode::TEMPORARY_REDIRECT, [(header::LOCATION, format!("./{name}/{query}"))]).into_response())
         }
     }

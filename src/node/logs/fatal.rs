@@ -49,7 +49,7 @@ pub(super) fn log_panics(format: LogFormat) {
 fn log_panic(panic: &PanicHookInfo<'_>, format: LogFormat) {
     let thread = std::thread::current();
     let name = thread.name().unwrap_or("<unnamed>");
-    let location = panic.location().map(ToString::to_string).unwrap_or_default();
+    let location = panic.location().map_or_default(ToString::to_string);
     let message = printable::line(panic.payload_as_str().unwrap_or("no message"));
     let trace = Backtrace::capture();
     let trace = if trace.status() == BacktraceStatus::Captured { format!("\n{trace}") } else { String::new() };

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use openraft::async_runtime::WatchReceiver;
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::sleep;
 
 use super::leader::Leader;

@@ -16,7 +16,7 @@ use openraft::{
     raft::{VoteRequest, VoteResponse},
     vote::leader_id_adv::LeaderId,
 };
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 

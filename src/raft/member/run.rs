@@ -198,7 +198,7 @@ impl Running {
             parts,
             tasks: JoinSet::from_iter([sender]),
             process: rand::random(),
-            former_peers: former.map(|former| former.peers).unwrap_or_default(),
+            former_peers: former.map_or_default(|former| former.peers),
         };
         running.endpoint.serve(Arc::new(running.service()));
         Ok(running)

@@ -160,7 +160,7 @@ impl Membership {
         if let Some(other) = members.iter().find(same_name)
             && other.silent < DEAD_AFTER
         {
-            let at = self.member(other.node).map(|member| member.addr).unwrap_or_default();
+            let at = self.member(other.node).map_or_default(|member| member.addr);
             return JoinAnswer::Refused(format!(
                 "the server id {server_id} is used by the node at {at}: choose another --server-id, or stop that node"
             ));

@@ -79,7 +79,7 @@ pub(in crate::redis) async fn keep_requesting_events(core: Arc<Core>) {
 /// Selects the work of a random subset of servers, so that concurrent ticks rarely overlap.
 fn some_of(mut work: Vec<Pending>) -> Vec<Pending> {
     let servers: BTreeSet<ServerId> = work.iter().map(|one| one.server.clone()).gather();
-    let chosen = servers.into_iter().choose_multiple(&mut rand::rng(), FINISHED_SERVERS_MAX);
+    let chosen = servers.into_iter().sample(&mut rand::rng(), FINISHED_SERVERS_MAX);
     work.retain(|one| chosen.contains(&one.server));
     work
 }

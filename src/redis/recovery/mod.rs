@@ -83,7 +83,7 @@ impl Core {
     async fn store_again(&self, lost: &LostRoom, shard: ShardName, revision: &str) -> AdapterResult<bool> {
         let bytes = self.codec().encode(&lost.snapshot, &lost.logins)?;
         let seats = lost.seats.iter().map(|(seat_id, player_id, token)| {
-            json!({ "id": seat_id, "player": player_id, "token": token.as_ref().map(records::token_text).unwrap_or_default() })
+            json!({ "id": seat_id, "player": player_id, "token": token.as_ref().map_or_default(records::token_text) })
         });
         let mut call = records::spec(&lost.record.spec)?;
         call.extend(arguments!({

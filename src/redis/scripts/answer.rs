@@ -110,7 +110,7 @@ impl Answer {
             }
             list => Self::new(list)?.each(Self::text)?,
         };
-        Ok(texts.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect())
+        Ok(texts.as_chunks().0.iter().map(|[name, value]| (name.clone(), value.clone())).collect())
     }
 
     /// Calls `read` until all parts are consumed.

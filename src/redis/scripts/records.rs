@@ -141,11 +141,7 @@ pub(in crate::redis) fn room_number(fields: &Fields) -> AdapterResult<u64> {
 }
 
 fn token(hex: &str) -> Option<TokenHash> {
-    let mut hash = [0; 32];
-    for (byte, digits) in hash.iter_mut().zip(hex.as_bytes().chunks_exact(2)) {
-        *byte = u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()?;
-    }
-    (hex.len() == 64).then_some(TokenHash(hash))
+    data_encoding::HEXLOWER_PERMISSIVE.decode(hex.as_bytes()).ok()?.try_into().ok().map(TokenHash)
 }
 
 pub(in crate::redis) fn token_text(token: &TokenHash) -> String {

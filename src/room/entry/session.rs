@@ -153,7 +153,7 @@ impl Session for LocalSession {
     }
 
     fn take_unhandled(&self) -> Vec<PlayerMessage> {
-        self.unhandled.as_ref().map(|unhandled| unhandled.take()).unwrap_or_default()
+        self.unhandled.as_ref().map_or_default(|unhandled| unhandled.take())
     }
 }
 

@@ -82,7 +82,7 @@ impl Blame {
         if !self.has_panicked {
             self.has_had_input |= widest == Refusal::Everything;
             // Reuse the buffer, to spare each message an allocation.
-            let mut kind = self.cause.take().map(|cause| cause.kind).unwrap_or_default();
+            let mut kind = self.cause.take().map_or_default(|cause| cause.kind);
             message_type[..message_type.floor_char_boundary(KIND_BYTES_MAX)].clone_into(&mut kind);
             self.cause = Some(Cause { origin, input, kind, leave_work: None });
         }
@@ -154,7 +154,7 @@ impl Blame {
             input,
             message_type: self.cause.as_ref().map(|cause| cause.kind.clone()).filter(|kind| !kind.is_empty()),
             player: player.map(Player::snapshot),
-            login: player.map(Player::kept_login).unwrap_or_default(),
+            login: player.map_or_default(Player::kept_login),
         }
     }
 

@@ -68,7 +68,7 @@ impl Restarts {
     /// Lets an admitted room restart from a copy, as long as its snapshot has this version.
     pub(in crate::room) fn keep_copy(&self, room: RoomEpoch, snapshot_version: u64, content: Bytes) {
         let mut recent = self.0.lock();
-        let counts = recent.admitted.remove(&room.room_id).map(|restart| restart.counts).unwrap_or_default();
+        let counts = recent.admitted.remove(&room.room_id).map_or_default(|restart| restart.counts);
         let restart = Restart { epoch: room.epoch, copy: Some((snapshot_version, content)), counts };
         recent.admitted.insert(room.room_id, restart);
     }

@@ -28,7 +28,7 @@ impl Arrival {
     /// Gives a join's data the order of keys that the client has sent.
     pub(crate) fn order(&self, data: Value) -> Ordered {
         let text = self.player_data.as_ref().filter(|_| KeyOrder::matters_for(&data));
-        Ordered { order: text.map(|text| KeyOrder::of(text.as_bytes())).unwrap_or_default(), value: data }
+        Ordered { order: text.map_or_default(|text| KeyOrder::of(text.as_bytes())), value: data }
     }
 
     pub(crate) fn parsed_player_data(&self) -> Value {

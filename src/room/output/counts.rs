@@ -2,7 +2,7 @@
 //!
 //! Only a room's last save on a server has the counts. After a crash they are unknown.
 
-use rand::Rng;
+use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
 use super::{

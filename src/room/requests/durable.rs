@@ -11,12 +11,12 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 
 use crate::{
     adapter::DistributedAdapter,
     protocol::RequestError,
     registry::{ServiceCall, StoredCall},
+    util::hash::sha256_hex,
 };
 
 /// The names of the services. Operators type them, so they have no `$`.
@@ -74,6 +74,6 @@ pub(crate) fn renewed(stored: &StoredCall, now_ms: u64) -> Option<StoredCall> {
     }
     // The target may have handled it just before a long outage. It then still knows the name, and only answers again.
     let kept = if error.starts_with(TOO_OLD) { client_of(&call.id) } else { "" };
-    let id: String = format!("{kept}{:x}", Sha256::digest(&*call.id)).chars().take(ID_DIGITS).collect();
+    let id: String = format!("{kept}{}", sha256_hex(&*call.id)).chars().take(ID_DIGITS).collect();
     Some(StoredCall::new(ServiceCall { id: id.into(), created_ms: now_ms, ..call.clone() }, None))
 }

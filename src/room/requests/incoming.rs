@@ -79,7 +79,7 @@ impl RoomContext {
         mut message: Value,
         hook: impl FnOnce(&mut Self, &str, Value) -> Result<Value, RoomError>,
     ) {
-        let data = message.get_mut("data").map(Value::take).unwrap_or_default();
+        let data = message.get_mut("data").map_or_default(Value::take);
         self.key_order = std::mem::take(&mut self.key_order).into_member("data");
         let RequestMessage { client, id, oldest, request_type, .. } = match read_request(&mut message) {
             Ok(request) => request,

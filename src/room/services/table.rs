@@ -11,7 +11,7 @@ use std::{
 };
 
 use parking_lot::{Mutex, RwLock};
-use rand::Rng;
+use rand::RngExt;
 use tokio::{
     sync::{Notify, Semaphore},
     time::{Instant, timeout},

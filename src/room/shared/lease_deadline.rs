@@ -66,7 +66,7 @@ impl LeaseDeadline {
         let later = |deadline| (deadline == NO_LEASE || deadline < until).then_some(until);
         self.record_gap(Some(self.clock.boot()));
         self.outages.lock().renewed(sent, self.clock.boot(), Duration::from_nanos(until));
-        if self.deadline.fetch_update(Ordering::AcqRel, Ordering::Acquire, later).is_ok() {
+        if self.deadline.try_update(Ordering::AcqRel, Ordering::Acquire, later).is_ok() {
             self.extended.notify_waiters();
         }
     }

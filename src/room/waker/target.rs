@@ -1,6 +1,6 @@
 //! What a room needs before it can receive a message: a wake, or its creation.
 
-use rand::{Rng, seq::SliceRandom};
+use rand::{RngExt, seq::SliceRandom};
 
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness},

@@ -48,7 +48,7 @@ impl KeyOrder {
     /// Like [`within`](Self::within), but gives up the rest.
     pub(crate) fn into_member(self, key: &str) -> Self {
         let Self::Object(mut members) = self else { return Self::Unknown };
-        members.remove(key).map(|(_, order)| order).unwrap_or_default()
+        members.remove(key).map_or_default(|(_, order)| order)
     }
 
     /// Whether `value` has an object with several keys, so that their order could be lost.

@@ -237,8 +237,8 @@ impl World {
 
     /// Lets the queue settle, then checks the liveness properties.
     async fn rest(&mut self) {
-        for player in 0..PLAYERS {
-            if let Some(ticket) = &mut self.seekers[player].ticket {
+        for seeker in &mut self.seekers {
+            if let Some(ticket) = &mut seeker.ticket {
                 ticket.search.set_silent(false);
                 ticket.silent_since = None;
             }

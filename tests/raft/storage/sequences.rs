@@ -1,6 +1,6 @@
 //! In any sequence of operations, every room reads back as last saved, and the packs settle near the state's size.
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roomraft::{
     model::Metadata,
     registry::{Format, Operation},

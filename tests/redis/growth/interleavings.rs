@@ -5,7 +5,7 @@
 use std::{cell::RefCell, collections::BTreeMap, future::poll_fn, task::Poll, time::Duration};
 
 use futures_util::future::{FutureExt, LocalBoxFuture, join_all};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roomraft::{
     adapter::{AdapterError, DistributedAdapter},
     model::{RoomClaim, RoomId, RoomRegistration},

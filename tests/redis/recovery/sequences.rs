@@ -1,6 +1,6 @@
 //! Whatever both sides have done, a recovery undoes no save, stops no owner and revives no room.
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roomraft::internals::Recovery;
 use tokio::time::Instant;
 

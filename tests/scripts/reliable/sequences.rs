@@ -2,7 +2,7 @@
 //! handles each of its sends once and in order. The test knows what is due: a rollback would hide faults from the room.
 
 use rand::{
-    Rng, SeedableRng,
+    RngExt, SeedableRng,
     rngs::StdRng,
     seq::{IndexedMutRandom, IndexedRandom, SliceRandom},
 };

@@ -7,13 +7,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jsonwebtoken::{EncodingKey, Header, encode, get_current_timestamp};
 use nix::sys::signal::Signal;
 use serde_json::json;
 use test_support::{
     guest::{GUEST_ID, GUEST_TOKEN},
     hosts::with_own_hosts,
     process::{Cluster, Node},
+    tokens::{now_seconds, signed_with_secret},
 };
 
 use self::program::{Program, Runtime, entries};
@@ -146,8 +146,8 @@ async fn a_player_logs_in(runtime: Runtime) {
     let mut node = Node::new(folder.path(), "s1").with(&flags);
     node.start();
     node.ready().await;
-    let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 600 });
-    let token = encode(&Header::default(), &claims, &EncodingKey::from_secret(secret.as_bytes())).expect("a token");
+    let claims = json!({ "sub": "ada", "exp": now_seconds() + 600 });
+    let token = signed_with_secret(secret, claims);
     run(runtime, &["Live.APlayerLogsIn", &node.gateway, &token, GUEST_TOKEN, GUEST_ID]).await;
 }
 

@@ -8,7 +8,6 @@ pub(crate) mod project;
 
 use std::{fs, path::PathBuf};
 
-use jsonwebtoken::{EncodingKey, Header, encode, get_current_timestamp};
 use nix::sys::signal::Signal;
 use serde_json::json;
 use test_support::{
@@ -18,6 +17,7 @@ use test_support::{
     releases::Release,
     snapshots::until_saved,
     tls::SelfSigned,
+    tokens::{now_seconds, signed_with_secret},
 };
 
 use self::project::{Project, ROOT};
@@ -138,8 +138,8 @@ async fn a_player_in_godot_logs_in_over_tls() {
     let mut node = Node::new(folder.path(), "s1").with(&flags);
     node.start();
     node.ready().await;
-    let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 600 });
-    let token = encode(&Header::default(), &claims, &EncodingKey::from_secret(secret.as_bytes())).expect("a token");
+    let claims = json!({ "sub": "ada", "exp": now_seconds() + 600 });
+    let token = signed_with_secret(secret, claims);
     let mut project = Project::new().await;
     project.expected = &["TLS handshake error"];
     run(&project, &["login", &format!("wss://{}", node.gateway), cert, &token, GUEST_TOKEN, GUEST_ID]).await;

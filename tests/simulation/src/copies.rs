@@ -1,7 +1,7 @@
 //! Covers standbys in randomized runs. Disables standbys on some nodes, injects faults that lose standby copies, and
 //! tracks which copies a takeover must restore.
 
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 use crate::{
     cluster::Cluster,

@@ -1,6 +1,6 @@
 //! Scripted fast failover scenarios with real and apparent process deaths.
 
-use rand::Rng;
+use rand::RngExt;
 use roomraft::{
     model::{RoomQuery, RoomState, ServerStatus},
     raft::RaftRole,

@@ -1,6 +1,6 @@
 //! Generates the events of the game with two releases: a rolling update and its rollback.
 
-use rand::{Rng, rngs::StdRng, seq::SliceRandom};
+use rand::{RngExt, rngs::StdRng, seq::SliceRandom};
 
 use crate::plan::{Fault, Kind};
 

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
 
 use crate::{machine::HEALTHY, network::GOOD, node::Node, witnesses};
 

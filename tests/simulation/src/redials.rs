@@ -2,7 +2,7 @@
 
 use std::{num::NonZeroUsize, sync::Arc, time::Duration};
 
-use rand::Rng;
+use rand::RngExt;
 use roomraft::{
     async_trait,
     internals::{Endpoint, Hello, Identity, Peer, StreamHandler},

@@ -1,6 +1,6 @@
 //! Stops a whole cluster in a random order with random gaps, starts it again, and repeats that.
 
-use rand::{Rng, rngs::StdRng, seq::SliceRandom};
+use rand::{RngExt, rngs::StdRng, seq::SliceRandom};
 
 use crate::{
     chance::dice,

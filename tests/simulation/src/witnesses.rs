@@ -1,6 +1,6 @@
 //! Enables fast failover on random nodes, and injects faults that fake a process death or delay its detection.
 
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 use crate::{
     cluster::Cluster,

@@ -5,15 +5,15 @@ use base64::{
     alphabet::URL_SAFE,
     engine::{GeneralPurpose, general_purpose::NO_PAD},
 };
-use jsonwebtoken::{
-    Algorithm::{ES256, ES384, EdDSA},
-    DecodingKey,
-    jwk::Jwk,
+use serde_json::{Map, Value};
+
+use super::{
+    Algorithm::{self, ES256, ES384, EdDSA},
+    Key, KeyFile, MODULUS_BYTES, NO_KEY, PRIVATE, RSA, UNSUPPORTED, pem,
 };
-use serde_json::{Map, Value, json};
 
-use super::{Key, KeyFile, MODULUS_BYTES, NO_KEY, PRIVATE, RSA, UNSUPPORTED, algorithm, pem};
-
+/// The first byte of a point that is given by both coordinates (SEC 1).
+const UNCOMPRESSED: u8 = 4;
 const BASE64: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));
 
 pub(super) fn keys(text: &str) -> Result<KeyFile, String> {
@@ -66,28 +66,40 @@ fn jwk(jwk: &Value) -> Result<Key, String> {
         return Err("the JWK is for encryption, not for signatures".to_owned());
     }
     let field = |name| jwk[name].as_str().ok_or_else(|| format!("the JWK has no {name:?}"));
-    // `jsonwebtoken` and ring refuse what some providers publish: padding, leading zeros, and the alg Ed25519.
-    let mut plain = json!({ "kty": field("kty")?, "crv": jwk["crv"] });
-    let mut length = |name| {
+    // Some providers publish padding, the standard alphabet, or leading zeros.
+    let bytes = |name| {
         let text = field(name)?.trim_end_matches('=').replace('+', "-").replace('/', "_");
         let bytes = BASE64.decode(text).map_err(|_| format!("the JWK's {name:?} is not base64"))?;
-        let bytes: Vec<_> = bytes.into_iter().skip_while(|byte| jwk["kty"] == "RSA" && *byte == 0).collect();
-        plain[name] = BASE64.encode(&bytes).into();
-        Ok::<_, String>(bytes.len())
+        Ok::<Vec<_>, String>(bytes.into_iter().skip_while(|byte| jwk["kty"] == "RSA" && *byte == 0).collect())
     };
-    let algorithms = match (field("kty")?, jwk["crv"].as_str()) {
-        ("RSA", _) if MODULUS_BYTES.contains(&length("n")?) && length("e")? > 0 => RSA,
-        ("EC", Some("P-256")) if (length("x")?, length("y")?) == (32, 32) => &[ES256],
-        ("EC", Some("P-384")) if (length("x")?, length("y")?) == (48, 48) => &[ES384],
-        ("OKP", Some("Ed25519")) if length("x")? == 32 => &[EdDSA],
+    let key = match (field("kty")?, jwk["crv"].as_str()) {
+        ("RSA", _) => rsa_key(&bytes("n")?, &bytes("e")?),
+        ("EC", Some("P-256")) => point(&bytes("x")?, &bytes("y")?, 32, ES256),
+        ("EC", Some("P-384")) => point(&bytes("x")?, &bytes("y")?, 48, ES384),
+        ("OKP", Some("Ed25519")) => Some(bytes("x")?).filter(|x| x.len() == 32).map(|x| Key::new(&x, &[EdDSA])),
         ("oct", _) => return Err("the JWK holds a shared secret: give it as text to --jwt-secret-file".to_owned()),
-        _ => return Err(UNSUPPORTED.to_owned()),
+        _ => None,
     };
-    let verifier = serde_json::from_value::<Jwk>(plain).ok().and_then(|plain| DecodingKey::from_jwk(&plain).ok());
-    let mut key = Key::new(verifier.ok_or(UNSUPPORTED)?, algorithms);
+    let mut key = key.ok_or(UNSUPPORTED)?;
     if let Ok(name) = field("alg") {
-        let named = algorithm(name).filter(|algorithm| key.algorithms.contains(algorithm));
+        let named = Algorithm::named(name).filter(|algorithm| key.algorithms.contains(algorithm));
         key.algorithms = vec![named.ok_or("the JWK's \"alg\" is not a supported signature algorithm for its key")?];
     }
     Ok(Key { id: field("kid").ok().map(str::to_owned), ..key })
+}
+
+fn rsa_key(modulus: &[u8], exponent: &[u8]) -> Option<Key> {
+    (MODULUS_BYTES.contains(&modulus.len()) && !exponent.is_empty()).then(|| {
+        let der = yasna::construct_der(|writer| {
+            writer.write_sequence(|fields| {
+                fields.next().write_bigint_bytes(modulus, true);
+                fields.next().write_bigint_bytes(exponent, true);
+            });
+        });
+        Key::new(&der, RSA)
+    })
+}
+
+fn point(x: &[u8], y: &[u8], length: usize, algorithm: Algorithm) -> Option<Key> {
+    (x.len() == length && y.len() == length).then(|| Key::new(&[&[UNCOMPRESSED], x, y].concat(), &[algorithm]))
 }

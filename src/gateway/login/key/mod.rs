@@ -2,15 +2,15 @@
 //!
 //! The caller says which of the two it has. If public text were taken for a secret, anybody could sign tokens.
 
+mod algorithm;
 mod json;
 mod pem;
 #[cfg(test)]
 mod tests;
 
-use jsonwebtoken::{
-    Algorithm::{self, EdDSA, HS256, PS256, PS384, PS512, RS256, RS384, RS512},
-    DecodingKey,
-};
+use Algorithm::{HS256, PS256, PS384, PS512, RS256, RS384, RS512};
+pub(super) use algorithm::Algorithm;
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 
 use crate::util::saved_text::{self, flaw};
 
@@ -40,7 +40,8 @@ pub(in crate::gateway) struct KeyFile {
 pub(in crate::gateway) struct Key {
     /// The key's `kid` in a key set.
     pub(in crate::gateway) id: Option<String>,
-    pub(super) verifier: DecodingKey,
+    /// The secret, the point on the curve, or the DER of an `RSAPublicKey`.
+    bytes: Vec<u8>,
     pub(super) algorithms: Vec<Algorithm>,
 }
 
@@ -64,7 +65,7 @@ impl KeyFile {
         if secret.len() < SECRET_BYTES_MIN {
             return Err("a secret for HS256 must have 32 bytes or more".to_owned());
         }
-        Ok(Self::single(Key::new(DecodingKey::from_secret(secret.as_bytes()), &[HS256])))
+        Ok(Self::single(Key::new(secret.as_bytes(), &[HS256])))
     }
 
     fn single(key: Key) -> Self {
@@ -73,12 +74,13 @@ impl KeyFile {
 }
 
 impl Key {
-    fn new(verifier: DecodingKey, algorithms: &[Algorithm]) -> Self {
-        Self { id: None, verifier, algorithms: algorithms.to_vec() }
+    fn new(bytes: &[u8], algorithms: &[Algorithm]) -> Self {
+        Self { id: None, bytes: bytes.to_vec(), algorithms: algorithms.to_vec() }
     }
-}
 
-/// Parses an `alg` value. `Ed25519` is the fully specified name of `EdDSA` on that curve (RFC 9864).
-pub(super) fn algorithm(name: &str) -> Option<Algorithm> {
-    if name == "Ed25519" { Some(EdDSA) } else { name.parse().ok() }
+    /// False for another algorithm than the key's, or a public key would serve as a secret for HS256.
+    pub(super) fn has_signed(&self, message: &[u8], signature: &str, algorithm: Algorithm) -> bool {
+        self.algorithms.contains(&algorithm)
+            && URL_SAFE_NO_PAD.decode(signature).is_ok_and(|signed| algorithm.verifies(&self.bytes, message, &signed))
+    }
 }

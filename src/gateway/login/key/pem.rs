@@ -1,14 +1,11 @@
 //! Public keys and certificates in PEM.
-//!
-//! The readers of `jsonwebtoken` take a key of any curve or size, which then verifies no token.
 
-use jsonwebtoken::{
-    Algorithm::{ES256, ES384, EdDSA},
-    DecodingKey,
-};
 use rustls::pki_types::alg_id::{ECDSA_P256, ECDSA_P384, ED25519, RSA_ENCRYPTION};
 
-use super::{Key, KeyFile, MODULUS_BYTES, NO_KEY, PRIVATE, RSA, UNSUPPORTED};
+use super::{
+    Algorithm::{ES256, ES384, EdDSA},
+    Key, KeyFile, MODULUS_BYTES, NO_KEY, PRIVATE, RSA, UNSUPPORTED,
+};
 use crate::util::saved_text::pem::DAMAGED;
 
 /// Reads every block, except further certificates: in a chain they are the issuers', who must not sign tokens.
@@ -51,9 +48,9 @@ fn public_key(der: &[u8]) -> Option<Key> {
     .ok()?;
     // ring reads only uncompressed points.
     match (algorithm.value(), key.len()) {
-        (id, 65) if *id == *ECDSA_P256 => Some(Key::new(DecodingKey::from_ec_der(&key), &[ES256])),
-        (id, 97) if *id == *ECDSA_P384 => Some(Key::new(DecodingKey::from_ec_der(&key), &[ES384])),
-        (id, 32) if *id == *ED25519 => Some(Key::new(DecodingKey::from_ed_der(&key), &[EdDSA])),
+        (id, 65) if *id == *ECDSA_P256 => Some(Key::new(&key, &[ES256])),
+        (id, 97) if *id == *ECDSA_P384 => Some(Key::new(&key, &[ES384])),
+        (id, 32) if *id == *ED25519 => Some(Key::new(&key, &[EdDSA])),
         (id, _) if *id == *RSA_ENCRYPTION => rsa_key(&key),
         _ => None,
     }
@@ -66,5 +63,5 @@ fn rsa_key(der: &[u8]) -> Option<Key> {
     })
     .ok()?;
     let bytes = modulus.value().iter().skip_while(|byte| **byte == 0).count();
-    MODULUS_BYTES.contains(&bytes).then(|| Key::new(DecodingKey::from_rsa_der(der), RSA))
+    MODULUS_BYTES.contains(&bytes).then(|| Key::new(der, RSA))
 }

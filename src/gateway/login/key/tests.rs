@@ -2,11 +2,11 @@ use base64::{
     Engine,
     engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
 };
-use jsonwebtoken::{Algorithm::ES256, EncodingKey, crypto};
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
+use test_support::tokens::Signer;
 
-use super::*;
+use super::{Algorithm::ES256, *};
 
 const PEM: &str = "\
 -----BEGIN PUBLIC KEY-----
@@ -38,8 +38,7 @@ fn jwk() -> Value {
 }
 
 fn verifies(file: &KeyFile, signature: &str, algorithm: Algorithm) -> bool {
-    let mut keys = file.keys.iter().filter(|key| key.algorithms.contains(&algorithm));
-    keys.any(|key| crypto::verify(signature, b"message", &key.verifier, algorithm).unwrap())
+    file.keys.iter().any(|key| key.has_signed(b"message", signature, algorithm))
 }
 
 fn public(text: &str) -> KeyFile {
@@ -47,7 +46,7 @@ fn public(text: &str) -> KeyFile {
 }
 
 fn signature(pair: &KeyPair) -> String {
-    crypto::sign(b"message", &EncodingKey::from_ec_der(&pair.serialize_der()), ES256).unwrap()
+    Signer::Pair(pair).signature(b"message")
 }
 
 fn block(label: &str, der: &[u8]) -> String {
@@ -119,7 +118,7 @@ fn error_explains_why_a_key_is_unusable() {
 #[test]
 fn secret_is_used_as_it_is_written() {
     for text in ["a secret with \\n in the middle of it\n", "{\"a phrase\": \"that happens to be JSON\"}", &bare()] {
-        let signature = crypto::sign(b"message", &EncodingKey::from_secret(text.trim().as_bytes()), HS256).unwrap();
+        let signature = Signer::Secret(text.trim().as_bytes()).signature(b"message");
         assert!(verifies(&KeyFile::secret(text.as_bytes()).expect(text), &signature, HS256), "{text}");
     }
 }

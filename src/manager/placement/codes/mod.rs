@@ -2,7 +2,7 @@
 
 mod lookup;
 
-use rand::Rng;
+use rand::RngExt;
 
 use crate::{
     model::{InvalidId, RoomId, RoomType},

@@ -358,18 +358,18 @@ async fn log_stays_readable_after_overwrite_with_lower_term_entries() {
     append(&mut log, (3..=14).map(|index| large(4, index)).collect()).await;
     let mut expected: Vec<Entry> = (0..=2).map(|index| large(1, index)).collect();
     expected.extend((3..=14).map(|index| large(4, index)));
-    assert!(log.try_get_log_entries(0..15).await.expect("read") == expected);
-    assert!(log.limited_get_log_entries(2, 15).await.expect("read") == expected[2..3]);
+    assert_eq!(log.try_get_log_entries(0..15).await.expect("read"), expected);
+    assert_eq!(log.limited_get_log_entries(2, 15).await.expect("read"), expected[2..3]);
     log.close().expect("closed");
 
     // The entries stay readable after a restart and after file rotation.
     let mut log = LogStore::open(folder.path(), true, 1_000).expect("opened");
-    assert!(log.try_get_log_entries(0..15).await.expect("read") == expected);
+    assert_eq!(log.try_get_log_entries(0..15).await.expect("read"), expected);
     assert!(log.shared.lock().keeps_tail());
     for index in 15..=18 {
         expected.push(large(6, index));
         append(&mut log, vec![large(6, index)]).await;
-        assert!(log.try_get_log_entries(0..50).await.expect("read") == expected);
+        assert_eq!(log.try_get_log_entries(0..50).await.expect("read"), expected);
     }
     assert!(!log.shared.lock().keeps_tail(), "raft-log reads them from its older files");
     log.close().expect("closed");

@@ -13,9 +13,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use sha2::{Digest, Sha256};
-
-use crate::util::private_files::{create_file, create_folder};
+use crate::{
+    util::hash::sha256_hex,
+    util::private_files::{create_file, create_folder},
+};
 
 /// The name of the subdirectory within a store.
 pub(super) const FOLDER: &str = "values";
@@ -50,6 +51,6 @@ impl LargeValues {
     }
 
     fn path(&self, key: &[u8]) -> PathBuf {
-        self.folder.join(format!("{:x}", Sha256::digest(key)))
+        self.folder.join(sha256_hex(key))
     }
 }

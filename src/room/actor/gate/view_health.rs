@@ -115,7 +115,7 @@ mod tests {
             events in proptest::collection::vec(event(), 0..30),
         ) {
             let restore = restore.map(|(has_players, awaits_tick)| Restore { has_players, awaits_tick });
-            let mut health = restore.map(ViewHealth::restored).unwrap_or_default();
+            let mut health = restore.map_or_default(ViewHealth::restored);
             let mut now = Instant::now();
             let mut is_problem = false;
             let mut evidence = Vec::new();

@@ -221,7 +221,7 @@ impl RoomActor {
         if self.transfer.former_owner.is_some() {
             core.awaited.notify_one();
         }
-        let load_time = self.script.as_ref().map(|script| script.of_type.load_time).unwrap_or_default();
+        let load_time = self.script.as_ref().map_or_default(|script| script.of_type.load_time);
         Ok(self.shared.restore_queue.turn(bytes + bytes_for(load_time), core.until_awaited()).await)
     }
 

@@ -30,7 +30,7 @@ impl SlowHooks {
 
     /// Whether the next call of the hook must be isolated. Counts that call.
     pub(super) fn take_isolation(&self, hook: &str) -> bool {
-        self.remaining(hook).fetch_update(Ordering::Relaxed, Ordering::Relaxed, |calls| calls.checked_sub(1)).is_ok()
+        self.remaining(hook).try_update(Ordering::Relaxed, Ordering::Relaxed, |calls| calls.checked_sub(1)).is_ok()
     }
 
     fn remaining(&self, hook: &str) -> &'static AtomicU32 {

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use rand::{Rng, rngs::StdRng, seq::IteratorRandom};
+use rand::{RngExt, rngs::StdRng, seq::IteratorRandom};
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
@@ -70,8 +70,8 @@ pub(crate) fn moments<M: Moment>(begin: impl Fn() -> M, count: usize, chance: &m
         list.push(moment.play().passed);
     }
     moment.play().assert_exact();
-    let mut chosen = changes.into_iter().choose_multiple(chance, count.div_ceil(2));
-    chosen.extend(of_names.into_iter().choose_multiple(chance, count / 2));
+    let mut chosen = changes.into_iter().sample(chance, count.div_ceil(2));
+    chosen.extend(of_names.into_iter().sample(chance, count / 2));
     chosen.sort_unstable();
     chosen
 }

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use roomraft::internals::StorageError;
 
 use super::{

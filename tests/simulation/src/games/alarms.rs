@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use rand::Rng;
+use rand::RngExt;
 use roomraft::{game::hosted, prelude::*, room::JoinTarget};
 
 use super::{

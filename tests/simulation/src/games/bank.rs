@@ -4,7 +4,7 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 use roomraft::{game::hosted, prelude::*};
 
 use super::{
@@ -162,8 +162,7 @@ pub(super) fn start(shared: &Arc<Shared>) {
         }
         _ => None,
     };
-    let outages =
-        shared.faults.iter().filter_map(outage).choose_multiple(&mut dice(shared.seed, "bank"), LARGE_PAYMENTS);
+    let outages = shared.faults.iter().filter_map(outage).sample(&mut dice(shared.seed, "bank"), LARGE_PAYMENTS);
     let outages = Arc::new(Mutex::new(outages));
     for (number, room_type) in [VAULT, ACCOUNT, ACCOUNT, ACCOUNT].into_iter().enumerate() {
         tokio::spawn(

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use clap::ValueEnum;
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 use roomraft::{game::hosted, prelude::*, room::JoinTarget};
 
 use super::{
@@ -49,7 +49,7 @@ impl Bug {
     pub(crate) fn draw(seed: u64) -> Vec<Self> {
         let mut dice = dice(seed, "bugs");
         let count = dice.random_range(1..=3);
-        Self::value_variants().choose_multiple(&mut dice, count).copied().collect()
+        Self::value_variants().sample(&mut dice, count).copied().collect()
     }
 
     fn room(self) -> RoomId {

@@ -2,7 +2,7 @@
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use roomraft::{
     model::{Metadata, PlayerId, RoomId, SeatId},
     room::{Connection, JoinError, JoinOutcome, JoinRequest, JoinTarget, Redirect, RequestError},

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use roomraft::{game::hosted, prelude::*, room::RoomOrder};
 use tokio::time::sleep;
 

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
-use rand::Rng;
+use rand::RngExt;
 use roomraft::{
     game::hosted,
     internals::QueueEntrance,

@@ -60,6 +60,6 @@ impl Locks {
     /// which the lock was guaranteed.
     pub(crate) fn changes(&mut self, key: &str, token: u64) -> u64 {
         let held = self.held.get_mut(&(key.to_owned(), token));
-        held.map(|held| std::mem::take(&mut held.until_ms)).unwrap_or_default()
+        held.map_or_default(|held| std::mem::take(&mut held.until_ms))
     }
 }
