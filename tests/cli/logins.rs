@@ -154,3 +154,38 @@ async fn ops_listener_accepts_large_sso_cookies() {
         ureq::get(format!("http://{}/readyz", node.ops)).header("cookie", format!("sso={}", "x".repeat(16_000)));
     request.call().expect("a response");
 }
+
+/// Prints `[alg, PEM, JWK, token]` for each algorithm.
+const SIGN_IN_NODE: &str = r#"
+    const { constants, generateKeyPairSync: generate, sign } = require("node:crypto")
+    const text = (data) => Buffer.from(data).toString("base64url")
+    const rsa = generate("rsa", { modulusLength: 2048 })
+    const pss = { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST }
+    const cases = [
+      ["EdDSA", generate("ed25519")],
+      ...[256, 384].map((bits) => [`ES${bits}`, generate("ec", { namedCurve: `P-${bits}` }), { dsaEncoding: "ieee-p1363" }]),
+      ...[256, 384, 512].flatMap((bits) => [[`RS${bits}`, rsa], [`PS${bits}`, rsa, pss]]),
+    ]
+    console.log(JSON.stringify(cases.map(([alg, { publicKey, privateKey }, options]) => {
+      const message = [{ alg }, { sub: "ada", exp: 1e11 }].map((part) => text(JSON.stringify(part))).join(".")
+      const signature = sign(alg === "EdDSA" ? null : `sha${alg.slice(2)}`, Buffer.from(message), { key: privateKey, ...options })
+      const keys = [publicKey.export({ type: "spki", format: "pem" }), JSON.stringify(publicKey.export({ format: "jwk" }))]
+      return [alg, ...keys, `${message}.${text(signature)}`]
+    })))
+"#;
+
+#[tokio::test]
+#[ignore = "needs node"]
+async fn every_algorithm_accepts_the_token_of_another_library_unless_it_is_changed() {
+    let signed = std::process::Command::new("node").args(["-e", SIGN_IN_NODE]).output().expect("node runs");
+    let cases: [[String; 4]; 9] = serde_json::from_slice(&signed.stdout).expect("nine algorithms");
+    let other_claims = URL_SAFE_NO_PAD.encode(r#"{"sub":"eve","exp":100000000000}"#);
+    for [algorithm, pem, jwk, token] in cases {
+        let changed = token.replace(token.split('.').nth(1).expect("claims"), &other_claims);
+        for key in [pem, jwk] {
+            let tokens = SignedTokens::new(&key).expect(&key);
+            assert_eq!(tokens.authenticate(&token).await.expect(&algorithm).player_id.as_str(), "ada");
+            assert!(tokens.authenticate(&changed).await.expect_err(&algorithm).0.contains("not signed"));
+        }
+    }
+}
