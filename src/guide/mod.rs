@@ -17,6 +17,7 @@ macro_rules! pages {
     ($($page:ident)*) => {
         $(
             #[doc = concat!(include_str!("links.txt"), include_str!(concat!(stringify!($page), ".md")))]
+            #[allow(rustdoc::redundant_explicit_links, reason = "the definitions are generated, and shared by all pages")]
             pub mod $page {}
         )*
     };

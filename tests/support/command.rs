@@ -7,9 +7,13 @@ use std::{
 
 /// Returns the path of the `roomraft` binary that was built with this test or benchmark.
 pub fn binary() -> PathBuf {
-    // Cargo sets `CARGO_BIN_EXE_roomraft`. Without Cargo, look one directory above this executable, which is in `deps`.
-    let beside_deps = || std::env::current_exe().expect("this program").with_file_name("../roomraft");
-    std::env::var_os("CARGO_BIN_EXE_roomraft").map_or_else(beside_deps, PathBuf::from)
+    // Cargo sets `CARGO_BIN_EXE_roomraft`. Without Cargo, it is in a folder above this executable.
+    let above = || {
+        let own = std::env::current_exe().expect("this program");
+        let mut places = own.ancestors().map(|folder| folder.join("roomraft"));
+        places.find(|place| place.is_file()).expect("roomraft is built")
+    };
+    std::env::var_os("CARGO_BIN_EXE_roomraft").map_or_else(above, PathBuf::from)
 }
 
 /// Builds a command that runs the `roomraft` binary without any `ROOMRAFT_*` environment variables.

@@ -33,7 +33,13 @@ impl Programs {
             for feature in features {
                 assert!(built.features.contains(feature), "{dependency} is not built with a feature {feature}");
             }
-            arguments.push(format!("--extern={}={}", built.name, built.library.display()));
+            for extension in ["rlib", "rmeta"] {
+                arguments.push(format!(
+                    "--extern={}={}",
+                    built.name,
+                    built.library.with_extension(extension).display()
+                ));
+            }
         }
         self.compile(&name, &format!("{code}\n{ENTRY}"), &arguments);
         self.names.push(name.clone());
@@ -58,7 +64,8 @@ impl Programs {
         let beside_cargo = Some(Path::new(env!("CARGO")).with_file_name("rustc")).filter(|rustc| rustc.exists());
         let rustc = env::var_os("RUSTC").map(PathBuf::from).or(beside_cargo).unwrap_or_else(|| "rustc".into());
         let mut command = Command::new(rustc);
-        command.args([&file, "--edition=2024", "-Dwarnings", &format!("-Ldependency={}", deps().display())]);
+        command.args([&file, "--edition=2024", "-Dwarnings"]);
+        command.args(builds().iter().map(|build| format!("-Ldependency={}", build.join("out").display())));
         let output = command.args(arguments).current_dir(&self.folder).output().expect("rustc starts");
         assert!(output.status.success(), "{code}\n{}", String::from_utf8_lossy(&output.stderr));
     }
@@ -75,28 +82,35 @@ impl Built {
     /// A target directory has several builds of a crate. Cargo's record of this test has the fingerprint of the right
     /// one. To ask Cargo instead would wait for its lock, and could replace the binary that other tests run.
     fn of(package: &str) -> Self {
-        let (records, name) = (deps().with_file_name(".fingerprint"), package.replace('-', "_"));
-        let test = env::current_exe().expect("this program");
-        let (_, test_hash) = test.to_str().and_then(|path| path.rsplit_once('-')).expect("a name with a hash");
-        let test = read_json(&records.join(format!("roomraft-{test_hash}/test-integration-test-repository.json")));
+        let name = package.replace('-', "_");
+        let test = read_json(&own_build().join("fingerprint/test-integration-test-repository.json"));
         let entry = test["deps"].as_array().into_iter().flatten().find(|entry| entry[1] == name);
         let fingerprint = entry.and_then(|entry| entry[3].as_u64());
         let fingerprint = fingerprint.unwrap_or_else(|| panic!("{package} is no dependency of the tests"));
         let wanted = format!("{:016x}", fingerprint.swap_bytes());
-        let folders = fs::read_dir(&records).expect("Cargo's records").map(|entry| entry.expect("an entry").path());
-        let record = folders
-            .map(|folder| folder.join(format!("lib-{name}")))
-            .find(|record| fs::read_to_string(record).is_ok_and(|found| found == wanted))
+        let record = |build: &Path| build.join(format!("fingerprint/lib-{name}"));
+        let build = builds()
+            .into_iter()
+            .find(|build| fs::read_to_string(record(build)).is_ok_and(|found| found == wanted))
             .unwrap_or_else(|| panic!("{package} was built again since this test was"));
-        let (_, hash) = record.parent().and_then(|folder| folder.to_str()?.rsplit_once('-')).expect("a hash");
-        let features = read_json(&record.with_extension("json"))["features"].as_str().map(serde_json::from_str);
-        let library = deps().join(format!("lib{name}-{hash}.rlib"));
+        let hash = build.file_name().expect("a hash").display();
+        let features = read_json(&record(&build).with_extension("json"))["features"].as_str().map(serde_json::from_str);
+        let library = build.join(format!("out/lib{name}-{hash}"));
         Self { name, library, features: features.and_then(Result::ok).expect("a list of features") }
     }
 }
 
-fn deps() -> PathBuf {
-    env::current_exe().expect("this program").parent().expect("its folder").to_owned()
+/// Cargo keeps each build in `build/PACKAGE/HASH`, and its files in `out` there.
+fn own_build() -> PathBuf {
+    env::current_exe().expect("this program").ancestors().nth(2).expect("its build").to_owned()
+}
+
+fn builds() -> Vec<PathBuf> {
+    let entries =
+        |folder: &Path| fs::read_dir(folder).expect("Cargo's folder").map(|entry| entry.expect("an entry").path());
+    entries(own_build().ancestors().nth(2).expect("all builds"))
+        .flat_map(|package| entries(&package).collect::<Vec<_>>())
+        .collect()
 }
 
 fn read_json(file: &Path) -> Value {
