@@ -11,7 +11,7 @@ export function slowSocket(roundTripMs) {
     constructor(url) {
       this.#socket = Object.assign(new WebSocket(url), { binaryType: "arraybuffer" })
       for (const type of ["open", "message", "error", "close"]) {
-        const tell = (/** @type {Event} */ event) => Reflect.get(this, `on${type}`)?.(event)
+        const tell = (/** @type {Event} */ event) => /** @type {any} */ (this)[`on${type}`]?.(event)
         // The handshakes of TCP and HTTP take a round trip each.
         this.#socket.addEventListener(type, (event) => this.#delay("down", type === "open" ? 2 : 0.5, () => tell(event)))
       }

@@ -18,7 +18,7 @@ quick_lint_workflows() { with shellcheck with actionlint actionlint .github/work
 quick_lint_types() {
   with npm each check_types src/sdk/js{,/testing} src/script src/ops/page examples/{tag,shooter,physics} tests/sdk/types
 }
-check_types() { tsc --project "$1"; }
+check_types() { tsc --project "$1" --typeRoots "${NODE_PATH%%:*}/@types"; }
 
 quick_lint_eslint() {
   with npm eslint --config .config/eslint.config.cjs \

@@ -5,6 +5,7 @@ actionlint_version=1.7.12
 dotnet_sdk_version=10.0.401
 dotnet_runtime_version=10.0.12
 godot_series=4.6
+node_major=26
 mdbook_version=0.5.2
 cargo_deny_version=0.19.0
 
@@ -26,14 +27,14 @@ declare -A remedies=(
   [namespaces]="allow user namespaces"
   [nft]="install nftables"
   [nginx]="install nginx"
-  [node]="install Debian's nodejs and node-ws"
-  [npm]="install npm, or see why npm ci has failed"
+  [node]="put Node $node_major or later in the PATH (https://nodejs.org)"
+  [npm]="install Node $node_major or later with npm, or see why npm ci has failed"
   [prometheus]="install prometheus"
   [redis-server]="install redis-server and redis-cli"
   [release]="use a full git clone (git fetch --unshallow)"
   [rsync]="install rsync"
   [shellcheck]="install shellcheck"
-  [standardwebhooks]="install npm"
+  [standardwebhooks]="install Node $node_major or later with npm"
   [strace]="install strace"
   [zip]="install zip and unzip"
 )
@@ -108,7 +109,6 @@ provide_chromium() { has chromium || install chromium; }
 provide_curl() { has curl || install curl; }
 provide_faketime() { has faketime || install faketime; }
 provide_mono() { { has mcs && has mono; } || install mono-mcs mono-runtime; }
-provide_node() { { has node && [ -d /usr/share/nodejs/ws ]; } || install nodejs node-ws; }
 provide_redis-server() { { has redis-server && has redis-cli; } || install redis-server; }
 provide_rsync() { has rsync || install rsync; }
 provide_shellcheck() { has shellcheck || install shellcheck; }
@@ -133,16 +133,24 @@ provide_release() {
   export LAST_RELEASE
 }
 
+# Debian's package is too old.
+provide_node() {
+  local version
+  version=$(node --version 2>/dev/null) && [[ $version =~ ^v([0-9]+) ]] || return
+  ((BASH_REMATCH[1] >= node_major)) || { echo "$(command -v node) is Node $version, which is too old"; return 1; }
+}
+
 provide_npm() {
-  { has npm || install npm; } &&
+  provide_node && has npm &&
     use_cached node_modules/.bin "npm-$(cat .config/package{,-lock}.json | digest)" install_npm_packages &&
     export NODE_PATH="$entry/node_modules${NODE_PATH:+:$NODE_PATH}"
 }
 
-# npm ignores a failed download of esbuild's binary, which is an optional dependency.
+# npm ignores a failed download of the binaries of esbuild and tsc, which are optional dependencies.
 install_npm_packages() {
   cp .config/package{,-lock}.json "$1" &&
-    (cd "$1" && npm ci --include=dev --no-audit --no-fund --ignore-scripts && node_modules/.bin/esbuild --version)
+    (cd "$1" && npm ci --include=dev --no-audit --no-fund --ignore-scripts) &&
+    "$1/node_modules/.bin/esbuild" --version && "$1/node_modules/.bin/tsc" --version
 }
 
 provide_standardwebhooks() { provide_npm; }

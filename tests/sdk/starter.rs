@@ -84,7 +84,7 @@ fn assert_bots_play(game: &Path, cluster: &Cluster) {
     shell(game, &format!("set -o pipefail; {load} | tee report; grep '^joins: 8 (median' report"));
 }
 
-/// Returns the game's folder. Its compiler is a current one, so it also checks the type tests and the reference.
+/// Returns the game's folder. Its compiler also checks the type tests and the reference, with the starter's options.
 fn install(folder: &Path) -> PathBuf {
     let clone = r#"
         mkdir roomraft

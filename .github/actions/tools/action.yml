@@ -4,10 +4,10 @@ description: Installs what tests/run cannot get in the container.
 runs:
   using: composite
   steps:
-    # Debian 12 has Node 18.
+    # The version of tests/check/tools.sh. Debian's is older.
     - uses: actions/setup-node@v6
       with:
-        node-version: 20
+        node-version: 26
     - name: Let git read the checkout, which belongs to another user
       shell: bash
       run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -218,7 +218,10 @@ async function startProgram() {
   let env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("ROOMRAFT_"))), found = await versionOfProgram(env);
   if (found.split(" ")[1] !== version)
     throw new Error(`the program in the PATH is "${found}", but the npm package is ${version}: install both from one clone`);
-  let child = spawn("roomraft", ["test-node"], { env, stdio: ["pipe", "pipe", "inherit"] });
+  let child = (
+    /** @type {Program} */
+    spawn("roomraft", ["test-node"], { env, stdio: ["pipe", "pipe", "inherit"] })
+  );
   for (let source of [child, child.stdin]) source.on("error", () => {
   });
   for (let handle of [child, child.stdin, child.stdout]) handle.unref();
@@ -249,6 +252,7 @@ var MISSING = ["setTimeout", "setInterval", "fetch"], ScriptGlobals = class {
   #replaced = [];
   /** @type {Promise<unknown>[]} */
   #promises = [];
+  /** @type {Function} */
   #stopCollecting = () => {
   };
   /** @param {number} now @param {number} timeOrigin @param {bigint} randomState */

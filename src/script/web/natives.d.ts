@@ -6,9 +6,3 @@ interface Natives {
   encode(text: string, bytesMax: number | undefined): [bytes: ArrayBuffer, read: number | undefined]
   decode(base64: string, isFatal: boolean, isStream: boolean): [text: string, waiting: number]
 }
-
-// QuickJS has these, but our version of TypeScript does not know them.
-interface Uint8Array {
-  toBase64(): string
-  toHex(): string
-}

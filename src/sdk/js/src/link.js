@@ -44,7 +44,7 @@ export class Link {
   #lastId = HANDSHAKE
   /** @type {Map<number, Pending>} */
   #requests = new Map()
-  /** @type {number | undefined} */
+  /** @type {ReturnType<typeof setInterval> | undefined} */
   #ticker
   #lap = stopwatch()
   /** @type {[string | symbol, any][]} Messages since the last response, until there is a listener. */

@@ -10,7 +10,7 @@ import { fits, REQUEST } from "./outbox.js"
  * @property {string} type
  * @property {string} content The JSON of its type and data, from the time of the call.
  * @property {boolean} wasSent
- * @property {number} [timer] For its next sending.
+ * @property {ReturnType<typeof setTimeout>} [timer] For its next sending.
  * @property {(answer: any) => void} resolve
  * @property {(error: RoomraftError) => void} reject
  */

@@ -6,7 +6,7 @@ const RECONNECT_NOTICE_MS = 1_000
 const STYLE =
   "position:fixed;left:0;right:0;bottom:0;z-index:2147483647;padding:.8em;text-align:center;font:16px system-ui,sans-serif;color:#fff;background:#8c1d18"
 
-/** @type {import("roomraft").showStatus} */
+/** @type {typeof import("roomraft").showStatus} */
 export function showStatus(room) {
   const { document, location } = globalThis
   const bar = Object.assign(document.createElement("div"), { className: "roomraft-status" })
@@ -14,7 +14,7 @@ export function showStatus(room) {
   bar.style.cssText = STYLE
   const back = Object.assign(document.createElement("button"), { textContent: "Return", onclick: () => reload() })
   back.style.cssText = "font:inherit;margin-left:1em"
-  /** @type {number | undefined} */
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
   let timer
   const hide = () => {
     clearTimeout(timer)

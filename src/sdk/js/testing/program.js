@@ -2,6 +2,9 @@
 import { execFile, spawn } from "node:child_process"
 import { version } from "../../../gateway/web/package.json"
 
+/** @typedef {import("node:net").Socket} Socket */
+/** @typedef {import("node:child_process").ChildProcessByStdio<Socket, Socket, null>} Program */
+
 const VERSION_TIMEOUT_MS = 30_000
 
 export async function startProgram() {
@@ -11,7 +14,7 @@ export async function startProgram() {
   if (found.split(" ")[1] !== version) {
     throw new Error(`the program in the PATH is "${found}", but the npm package is ${version}: install both from one clone`)
   }
-  const child = spawn("roomraft", ["test-node"], { env, stdio: ["pipe", "pipe", "inherit"] })
+  const child = /** @type {Program} */ (spawn("roomraft", ["test-node"], { env, stdio: ["pipe", "pipe", "inherit"] }))
   // The end of its output reports both.
   for (const source of [child, child.stdin]) source.on("error", () => {})
   // Only a pending order keeps Node running, so a test that forgets `close` still ends.
@@ -19,7 +22,7 @@ export async function startProgram() {
   return child
 }
 
-/** @param {object} env @returns {Promise<string>} */
+/** @param {NodeJS.ProcessEnv} env @returns {Promise<string>} */
 function versionOfProgram(env) {
   return new Promise((resolve, reject) => {
     execFile("roomraft", ["--version"], { env, timeout: VERSION_TIMEOUT_MS }, (error, output) => {

@@ -11,6 +11,7 @@ export class ScriptGlobals {
   #replaced = []
   /** @type {Promise<unknown>[]} */
   #promises = []
+  /** @type {Function} */
   #stopCollecting = () => {}
 
   /** @param {number} now @param {number} timeOrigin @param {bigint} randomState */

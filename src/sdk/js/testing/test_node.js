@@ -13,7 +13,7 @@ const FAILURE_LINES_MAX = 50
 /** A test runner may replace the globals with fake timers later. */
 const { setTimeout, clearTimeout } = globalThis
 
-/** @typedef {Awaited<ReturnType<typeof startProgram>>} Program */
+/** @typedef {import("./program.js").Program} Program */
 
 export class TestNode {
   /** The virtual time, in milliseconds since 1970. */
