@@ -25,16 +25,17 @@ ere is no connection to the server.",TIMEOUT:"The server has not answered in tim
 super(t),this.code=e,this.reason=i,this.detail=t}};function failure(e,t,i,r=SENTENCES[e]??t){return Object.assign(new RoomraftError(e,t,i),{message:r})}function removal(e){return e==="the match has no\
 t filled"?failure("REMOVED",e,"unfilled"):e!=="another connection has taken this seat"?failure("REMOVED",e):failure("REMOVED",e,"replaced","You are now playing in another tab, or on another device.")}
 var BlockedAddressError=class extends RoomraftError{};function throwIfAborted(e){if(!e?.aborted)return;let{reason:t=Object.assign(new Error("the call was aborted"),{name:"AbortError"})}=e;throw t}function isTemporary(e){
-let t=["UNAVAILABLE","RATE_LIMITED","TIMEOUT","CONNECTION_CLOSED"];return e instanceof RoomraftError&&t.includes(e.code)}var PREFIX="roomraft seat of ";function namedSeat(e){try{return e?JSON.parse(globalThis.
-localStorage[PREFIX+e]):void 0}catch{return}}function storeNamedSeat(e,t){try{e&&(globalThis.localStorage[PREFIX+e]=JSON.stringify(t))}catch{}}var CLOCK_PING=Symbol.for("roomraft.clockPing"),STEP_MS=1e3,
-THROTTLED_MS_MAX=12e4;function countdown(e,t,i){let r=()=>setTimeout(s,Math.min(e,STEP_MS)),a=stopwatch(),s=()=>{let n=a();!untilShown&&!i?.()&&(e-=n),e>0?$=r():t()},$=r();return()=>clearTimeout($)}function stopwatch(){
-let e=Date.now();return()=>{let t=Date.now()-e;return e+=t,globalThis.document?.hidden&&t<=THROTTLED_MS_MAX?Math.max(t,STEP_MS):STEP_MS}}function defer(e){globalThis.queueMicrotask?globalThis.queueMicrotask(
-e):Promise.resolve().then(e)}function preciseNow(){return globalThis.performance?.now?.()??Date.now()}function warn(e){globalThis.console?.warn(`roomraft: ${e}`)}function subscribe(e,t){return e.add(t),
-()=>{e.delete(t)}}function notify(e=[],...t){for(let i of Array.from(e))try{i(...t)}catch(r){defer(()=>{throw r})}}var MISSED="$missed",SeenMessages=class{#highest;#binary;#plain;#hasCaughtUp=!1;constructor({
-highest:e,binary:t=0,plain:i=0}={}){this.#highest=new Map(e),this.#binary=t,this.#plain=i}get stored(){return{highest:Array.from(this.#highest),binary:this.#binary,
-plain:this.#plain}}add({type:e,run:t,n:i=0}){return t===void 0?(e?.[0]!=="$"&&this.#plain++,!0):i<=(this.#highest.get(t)??0)?!1:(this.#highest.set(t,i),!0)}addBinary(){
-this.#binary++}catchUp({dropped:e,binary:t=this.#binary,plain:i=this.#plain},r){let a=e&&this.add(e)||t!==this.#binary||i!==this.#plain,s=r&&!this.#hasCaughtUp;
-return this.#binary=t,this.#plain=i,this.#hasCaughtUp=!0,a&&!s}},EARLY_MAX=1e3,ANY_TYPE="*",OWN="$own",ERROR="$error",Inbox=class{#handlers=new Map;#early=[];#droppedCount=0;#hasMissed=!1;#keepsMessages;constructor(e){
+let t=["UNAVAILABLE","RATE_LIMITED","TIMEOUT","CONNECTION_CLOSED"];return e instanceof RoomraftError&&t.includes(e.code)}function defer(e){globalThis.queueMicrotask?globalThis.queueMicrotask(e):Promise.
+resolve().then(e)}function isPage(){return!!globalThis.addEventListener}function preciseNow(){return globalThis.performance?.now?.()??Date.now()}function warn(e){globalThis.console?.warn(`roomraft: ${e}`)}
+var PREFIX="roomraft seat of ";function namedSeat(e){try{return e&&isPage()?JSON.parse(globalThis.localStorage[PREFIX+e]):void 0}catch{return}}function storeNamedSeat(e,t){try{e&&isPage()&&(globalThis.
+localStorage[PREFIX+e]=JSON.stringify(t))}catch{}}var CLOCK_PING=Symbol.for("roomraft.clockPing"),STEP_MS=1e3,THROTTLED_MS_MAX=12e4;function countdown(e,t,i){let r=()=>setTimeout(s,Math.min(e,STEP_MS)),
+a=stopwatch(),s=()=>{let n=a();!untilShown&&!i?.()&&(e-=n),e>0?$=r():t()},$=r();return()=>clearTimeout($)}function stopwatch(){let e=Date.now();return()=>{let t=Date.now()-e;return e+=t,globalThis.document?.
+hidden&&t<=THROTTLED_MS_MAX?Math.max(t,STEP_MS):STEP_MS}}function subscribe(e,t){return e.add(t),()=>{e.delete(t)}}function notify(e=[],...t){for(let i of Array.from(e))try{i(...t)}catch(r){defer(()=>{
+throw r})}}var MISSED="$missed",SeenMessages=class{#highest;#binary;#plain;#hasCaughtUp=!1;constructor({highest:e,binary:t=0,plain:i=0}={}){this.#highest=new Map(
+e),this.#binary=t,this.#plain=i}get stored(){return{highest:Array.from(this.#highest),binary:this.#binary,plain:this.#plain}}add({type:e,run:t,n:i=0}){return t===
+void 0?(e?.[0]!=="$"&&this.#plain++,!0):i<=(this.#highest.get(t)??0)?!1:(this.#highest.set(t,i),!0)}addBinary(){this.#binary++}catchUp({dropped:e,binary:t=this.#binary,
+plain:i=this.#plain},r){let a=e&&this.add(e)||t!==this.#binary||i!==this.#plain,s=r&&!this.#hasCaughtUp;return this.#binary=t,this.#plain=i,this.#hasCaughtUp=
+!0,a&&!s}},EARLY_MAX=1e3,ANY_TYPE="*",OWN="$own",ERROR="$error",Inbox=class{#handlers=new Map;#early=[];#droppedCount=0;#hasMissed=!1;#keepsMessages;constructor(e){
 this.#keepsMessages=e}get hasUndelivered(){return this.#hasMissed||!!this.#early?.some(([,,e])=>e)}on(e,t){let i=typeof e=="number"?String(e):e,r=this.#handlers.get(i);
 r||this.#handlers.set(i,r=new Set),this.#early&&defer(()=>this.#flush());let a=subscribe(r,t);return()=>{a(),this.#awaitsHandler&&(this.#early??=[])}}deliver(e,t,i){
 e===ERROR&&!this.#handlers.get(e)?.size&&warn(t?.message),this.#pass(e,t,i)}reportLimit(e){setTimeout(()=>this.deliver(ERROR,{message:e}))}get #awaitsHandler(){return this.#keepsMessages&&
@@ -208,12 +209,12 @@ giveUp()),this.#outbox.drain())}}#disconnect(){let e=this.#link;return this.#lin
 this.#status=e,notify(this.#statusHandlers,e,{error:t,uncertain:withoutRequests(toMessages(i)),unsent:toMessages(r)})}#abandon(){this.#search?.abandon(),this.#search=
 void 0,this.#link&&giveUpSeat(this.#link),this.#finish()}#wake=()=>{this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){e.request("LeaveRo\
 om",{}).catch(()=>{})}var RELOAD_KEY="roomraft seats",DISCARD_KEY="roomraft seats of a hidden page",KEPT_MAX=16,PRIVATE_ID=/^[^:]+-([A-Z2-9]{8})$/,ofPage;function keptSeats(){return ofPage??=new KeptSeats}
-function canKeepSeats(){try{return!!(globalThis.sessionStorage&&globalThis.addEventListener)}catch{return!1}}var KeptSeats=class{#seats=new Set;#inUse=new WeakSet;#givingUp;constructor(){
-try{let e=globalThis.sessionStorage,t=globalThis.document?.wasDiscarded,i=e.getItem(RELOAD_KEY)??(t?e.getItem(DISCARD_KEY):null);this.#store(RELOAD_KEY,!1),globalThis.addEventListener("pagesho\
-w",()=>this.#store(RELOAD_KEY,!1)),globalThis.addEventListener("pagehide",()=>this.#store(RELOAD_KEY,!0)),globalThis.addEventListener("visibilitychange",()=>this.#storeIfHidden()),
-this.#seats=new Set(JSON.parse(i??"[]")),this.#storeIfHidden()}catch{warn("keepSeat needs sessionStorage")}}async take({urls:e,book:t,login:i,timeoutMs:r,call:a,signal:s,newSeat:$,seatName:n,
-resume:o,enter:p}){if(s&&(await s).aborted)return p();let h=d=>JSON.stringify([e,d]),v=[a,{code:normalized(a.roomId??"")}].map(h),l=!$&&namedSeat(n)||[],u=()=>Array.from(this.#seats).concat(l).
-filter(d=>!this.#inUse.has(d)&&v.some(w=>d.keys.includes(w)));i&&u().length&&await i.refresh(r);let f=u().find(d=>!i||(d.user??0)===i.user);$&&await(this.#givingUp=Promise.all([this.#givingUp,
+function canKeepSeats(){try{return isPage()&&!!globalThis.sessionStorage}catch{return!1}}var KeptSeats=class{#seats=new Set;#inUse=new WeakSet;#givingUp;constructor(){try{let e=globalThis.
+sessionStorage,t=globalThis.document?.wasDiscarded,i=e.getItem(RELOAD_KEY)??(t?e.getItem(DISCARD_KEY):null);this.#store(RELOAD_KEY,!1),globalThis.addEventListener("pageshow",()=>this.#store(
+RELOAD_KEY,!1)),globalThis.addEventListener("pagehide",()=>this.#store(RELOAD_KEY,!0)),globalThis.addEventListener("visibilitychange",()=>this.#storeIfHidden()),this.#seats=new Set(
+JSON.parse(i??"[]")),this.#storeIfHidden()}catch{warn("keepSeat needs a page with sessionStorage")}}async take({urls:e,book:t,login:i,timeoutMs:r,call:a,signal:s,newSeat:$,seatName:n,resume:o,
+enter:p}){if(s&&(await s).aborted)return p();let h=d=>JSON.stringify([e,d]),v=[a,{code:normalized(a.roomId??"")}].map(h),l=!$&&namedSeat(n)||[],u=()=>Array.from(this.#seats).concat(l).filter(d=>!this.
+#inUse.has(d)&&v.some(w=>d.keys.includes(w)));i&&u().length&&await i.refresh(r);let f=u().find(d=>!i||(d.user??0)===i.user);$&&await(this.#givingUp=Promise.all([this.#givingUp,
 f&&this.#giveUp(f,o)]));let c=(f&&!$?await this.#resume(f,o):void 0)??await p(),m={keys:Array.from(PRIVATE_ID.exec(c.id)??[],d=>h({code:normalized(d)})).concat(h(a),h({roomId:c.id})),token:c.
 token,team:c.team,user:i?.user};return storeNamedSeat(n,m),this.#add(c,{...m,get memory(){return c[MEMORY]},get addresses(){return t.remember(c.address)}}),c}#add(e,t){this.#seats.
 add(t),this.#inUse.add(t),this.#storeIfHidden(),e.onStatus((i,{error:r})=>{i==="left"&&(isTemporary(r)?this.#inUse:this.#seats).delete(t),this.#storeIfHidden()})}async #resume(e,t){

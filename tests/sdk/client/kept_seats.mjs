@@ -192,7 +192,7 @@ test("without sessionStorage it warns once, and joins", async () => {
   const tab = await new Tab().load()
   delete globalThis.sessionStorage
   assert.deepEqual([await tab.player(), await tab.player()], ["p1", "p2"])
-  assert.deepEqual(tab.network.warnings, ["roomraft: keepSeat needs sessionStorage"])
+  assert.deepEqual(tab.network.warnings, ["roomraft: keepSeat needs a page with sessionStorage"])
 })
 
 test("a signal ends a join that resumes a seat, and not a room that has been joined", async () => {

@@ -5,7 +5,7 @@
 import { isTemporary } from "./error.js"
 import { namedSeat, storeNamedSeat } from "./named_seats.js"
 import { MEMORY } from "./room.js"
-import { warn } from "./runtime.js"
+import { isPage, warn } from "./runtime.js"
 
 /** @typedef {import("./login.js").Login} Login */
 /** @typedef {import("roomraft").Room & { team?: number }} KeptRoom */
@@ -49,7 +49,7 @@ export function keptSeats() {
 
 export function canKeepSeats() {
   try {
-    return Boolean(globalThis.sessionStorage && globalThis.addEventListener)
+    return isPage() && Boolean(globalThis.sessionStorage)
   } catch {
     // A browser that blocks cookies throws.
     return false
@@ -77,7 +77,7 @@ export class KeptSeats {
       this.#seats = new Set(JSON.parse(stored ?? "[]"))
       this.#storeIfHidden()
     } catch {
-      warn("keepSeat needs sessionStorage")
+      warn("keepSeat needs a page with sessionStorage")
     }
   }
 

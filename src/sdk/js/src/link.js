@@ -78,7 +78,7 @@ export class Link {
         this.close(`${this.#label} sent an unreadable packet: ${/** @type {Error} */ (error).message}`)
       }
     }
-    // In Node, no close event follows a failed handshake. Browsers give no reason.
+    // Not every class follows a failed handshake with a close event. Browsers and Node give no reason.
     socket.onerror = (/** @type {ErrorEvent | undefined} */ event) => {
       this.close(`the connection to ${this.#label} failed${event?.message ? `: ${event.message}` : ""}`)
     }

@@ -6,6 +6,11 @@ export function defer(task) {
   else Promise.resolve().then(task)
 }
 
+/** Node has the storages of a page too, but not its events. It prints a warning when `localStorage` is read. */
+export function isPage() {
+  return Boolean(globalThis.addEventListener)
+}
+
 /** Milliseconds since an arbitrary start. */
 export function preciseNow() {
   return globalThis.performance?.now?.() ?? Date.now()
