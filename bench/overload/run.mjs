@@ -10,13 +10,11 @@
 import { execFileSync, spawn } from "node:child_process"
 import { once } from "node:events"
 import { mkdtempSync, rmSync } from "node:fs"
-import { createRequire } from "node:module"
 import { tmpdir } from "node:os"
 import { setTimeout as sleep } from "node:timers/promises"
 import { createClient } from "../../src/gateway/web/roomraft.js"
 import { freeAddress } from "../support/addresses.mjs"
 
-const WebSocket = createRequire(import.meta.url)("/usr/share/nodejs/ws")
 const RATE = 20
 const SEATS = 3
 const PAUSE_MAX_MS = 750
@@ -75,7 +73,7 @@ async function startNode(index) {
 
 /** @param {string} [roomId] Without it, the player opens a room. */
 async function join(roomId) {
-  const client = createClient(gateways[0], { WebSocket })
+  const client = createClient(gateways[0])
   const room = await (roomId ? client.join(roomId) : client.joinOrCreate("busy", { private: true }))
   const player = { room, seenAt: performance.now(), pauseMs: 0, sent: 0, reconnects: 0 }
   room.onState(() => {

@@ -1,7 +1,8 @@
 //! How often is another player frozen when packets are lost, and what delay does smoothness cost?
 //!
 //! This program is the game server. `run.sh` puts it and `players.mjs` into two network namespaces, which `line.c`
-//! connects with delay and loss. It needs Linux, root, `ip`, a C compiler, and Node with `ws`.
+//! connects with delay and loss. It needs Linux, root, `ip`, a C compiler, and Node with `ws` from
+//! `npm ci --prefix .config`.
 //!
 //! Options: `--seconds N`, `--quick`, `--json`. `BENCH_PEER_GAME` names another build of this game, which is then
 //! measured instead, with its own client.

@@ -5,7 +5,8 @@ import { parseArgs } from "node:util"
 
 const [SERVER, PLAYERS, FRAME_MS, PX_PER_MS, WARM_UP_MS] = ["10.77.0.1:3000", 4, 1_000 / 60, 0.3, 3_000]
 const { values: options } = parseArgs({ options: { seconds: { type: "string" } }, strict: false })
-const Socket = createRequire(import.meta.url)("ws")
+// Node's own class cannot choose its local address.
+const Socket = createRequire(new URL("../../.config/package.json", import.meta.url))("ws")
 const download = async (name) => (await fetch(`http://${SERVER}/${name}`)).text()
 const load = async (name) => import(`data:text/javascript,${encodeURIComponent(await download(name))}`)
 const [{ Client }, { interpolate, predict }] = await Promise.all(["roomraft.js", "roomraft-steps.js"].map(load))

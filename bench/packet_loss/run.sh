@@ -24,4 +24,4 @@ ip -n $players route add 10.77.0.1/32 dev far congctl cubic
 
 ip netns exec $server "$1" --gateway 10.77.0.1:3000 >"$work/log" 2>&1 &
 retry grep -q ready "$work/log" || { cat "$work/log"; exit 1; }
-NODE_PATH=${NODE_PATH:-}:/usr/share/nodejs ip netns exec $players node "$here/players.mjs" "${@:2}"
+ip netns exec $players node "$here/players.mjs" "${@:2}"

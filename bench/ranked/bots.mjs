@@ -1,11 +1,9 @@
 // Guests who play examples/ranked: `bots.mjs COUNT DUELS ADDRESS…`. COUNT of them play at once. Each leaves after DUELS duels,
 // and a new one comes. It prints a line of JSON for each result that a guest sees and for each error, until its input ends.
 import { createHash, randomUUID } from "node:crypto"
-import { createRequire } from "node:module"
 import { setTimeout as sleep } from "node:timers/promises"
 import { createClient } from "../../src/gateway/web/roomraft.js"
 
-const WebSocket = createRequire(import.meta.url)("/usr/share/nodejs/ws")
 const SIGNS = ["rock", "paper", "scissors"]
 const [count, duels, ...addresses] = process.argv.slice(2)
 
@@ -19,7 +17,7 @@ await Promise.all(Array.from({ length: Number(count) }, async (_, place) => {
 async function visit(servers) {
   const token = `guest:${randomUUID()}`
   const id = `guest-${createHash("sha256").update(token).digest("hex").slice(0, 32)}`
-  const client = createClient(servers, { WebSocket, token, timeoutMs: 30_000 })
+  const client = createClient(servers, { token, timeoutMs: 30_000 })
   await (await client.joinNamed("profile", id)).leave()
   for (let played = 0; played < Number(duels); played++) {
     const began = performance.now()

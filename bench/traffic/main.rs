@@ -17,7 +17,7 @@
 //! cargo bench --bench traffic -- relayed --players 600 --seats 20
 //! ```
 //! `BENCH_PEER` adds another `roomraft` binary, such as the last release. The benchmark needs `taskset`, Node with
-//! Debian's `node-ws`, and npm, which installs Bun into the target directory.
+//! `ws` from `npm ci --prefix .config`, and npm, which installs Bun into the target directory.
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 

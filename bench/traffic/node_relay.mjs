@@ -1,7 +1,8 @@
 // The least that Node does for a room: what one player says goes to the others as it came. `JoinRoom` gives the next
 // free seat; everything else is not even read. Prints its port. Its argument: seats of a room.
-import { WebSocketServer } from "/usr/share/nodejs/ws/wrapper.mjs";
+import { createRequire } from "node:module";
 
+const { WebSocketServer } = createRequire(new URL("../../.config/package.json", import.meta.url))("ws");
 const SEATS = Number(process.argv[2]);
 const CALL = "[0,".charCodeAt(1);
 

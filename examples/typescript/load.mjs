@@ -1,7 +1,6 @@
 // Bots play against real servers: npm run load -- ADDRESS BOTS SECONDS. Separate several addresses with commas.
 import { setTimeout as sleep } from "node:timers/promises"
 import { createClient } from "roomraft"
-import WebSocket from "ws"
 import { move } from "./bot.mjs"
 
 const JOIN_INTERVAL_MS = 5
@@ -25,12 +24,13 @@ await Promise.all(Array.from({ length: bots }, (_, number) => play(number).catch
 for (const [name, list] of Object.entries(times)) console.log(`${name}: ${summary(list)}`)
 console.log(`errors: ${[...errors.values()].reduce((sum, count) => sum + count, 0)}`)
 for (const [text, count] of errors) console.log(`  ${count} × ${text}`)
-process.exitCode = errors.size > 0 || times.moves.length === 0 ? 1 : 0
+// A connection to a server that no longer answers would keep Node running.
+process.exit(errors.size > 0 || times.moves.length === 0 ? 1 : 0)
 
 /** @param {number} number */
 async function play(number) {
   await sleep(number * JOIN_INTERVAL_MS)
-  const client = createClient(address.split(","), { WebSocket })
+  const client = createClient(address.split(","))
   const room = await timed(times.joins, () => client.joinOrCreate("cards", { playerData: { name: `Bot ${number}` } }))
   room.onStatus((status, { error }) => status === "left" && error && countError(error))
   while (performance.now() < end && room.status !== "left") {

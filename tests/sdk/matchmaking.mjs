@@ -1,10 +1,8 @@
 // Players who meet through the queue of the server whose address is the argument.
 import assert from "node:assert/strict"
-import { createRequire } from "node:module"
 import { Client } from "../../src/gateway/web/roomraft.js"
 
-const WebSocket = globalThis.WebSocket ?? createRequire(import.meta.url)("/usr/share/nodejs/ws")
-const client = new Client(process.argv[2], { WebSocket, singleSearch: false })
+const client = new Client(process.argv[2], { singleSearch: false })
 
 const leaving = new AbortController()
 const impatient = client.findMatch("relay", { signal: leaving.signal, onWait: ({ players }) => players && leaving.abort() })

@@ -1,11 +1,9 @@
 // Sends a large message over a slow line in each direction. The argument is the server's address.
 import assert from "node:assert/strict"
 import { once } from "node:events"
-import { createRequire } from "node:module"
 import { connect, createServer } from "node:net"
 import { Client } from "../../src/gateway/web/roomraft.js"
 
-const WebSocket = globalThis.WebSocket ?? createRequire(import.meta.url)("/usr/share/nodejs/ws")
 const DRAWING = "x".repeat(400_000)
 const address = process.argv[2]
 
@@ -28,8 +26,8 @@ await once(proxy.listen(0, "127.0.0.1"), "listening")
 
 /** @param {"upload" | "download"} direction */
 async function transfer(direction) {
-  const fast = await new Client(address, { WebSocket }).joinOrCreate("relay", { private: true })
-  const slow = await new Client(`127.0.0.1:${proxy.address().port}`, { WebSocket }).join(fast.id)
+  const fast = await new Client(address).joinOrCreate("relay", { private: true })
+  const slow = await new Client(`127.0.0.1:${proxy.address().port}`).join(fast.id)
   slow.onStatus((_, { error }) => assert.fail(`${direction}: ${error}`))
   const [from, to] = direction === "upload" ? [slow, fast] : [fast, slow]
   assert.equal(from.send("oversize", DRAWING.repeat(3)), false)

@@ -1,10 +1,8 @@
 // Players at three servers whose public addresses are wrong. The arguments are their real ones.
 import assert from "node:assert/strict"
-import { createRequire } from "node:module"
 import { Client } from "../../src/gateway/web/roomraft.js"
 
-const WebSocket = globalThis.WebSocket ?? createRequire(import.meta.url)("/usr/share/nodejs/ws")
-const clients = process.argv.slice(2).map((address) => new Client(address, { WebSocket, timeoutMs: 30_000 }))
+const clients = process.argv.slice(2).map((address) => new Client(address, { timeoutMs: 30_000 }))
 
 /** Makes a call through each server, so that at least two are redirected. */
 async function fromEach(call) {

@@ -1,10 +1,8 @@
 // Ada in the JavaScript client. The arguments are an address and the id of a room.
 import assert from "node:assert"
-import { createRequire } from "node:module"
 import { Client } from "../../../src/gateway/web/roomraft.js"
 import { obey } from "./orders.mjs"
 
-const WebSocket = globalThis.WebSocket ?? createRequire(import.meta.url)("/usr/share/nodejs/ws")
 const [address, roomId] = process.argv.slice(2)
 const heard = []
 const givenBack = []
@@ -12,7 +10,7 @@ let room, reason
 
 await obey({
   async join({ playerData }) {
-    room = await new Client(address, { WebSocket, timeoutMs: 30_000 }).join(roomId, { playerData })
+    room = await new Client(address, { timeoutMs: 30_000 }).join(roomId, { playerData })
     room.onMessage("*", (data, type) => heard.push([type, data]))
     room.onStatus((status, { error, uncertain, unsent }) => {
       givenBack.push(...[...uncertain, ...unsent].map(({ type }) => type))

@@ -4,13 +4,15 @@ import assert from "node:assert/strict"
 import { createHmac } from "node:crypto"
 import { writeFileSync } from "node:fs"
 import { Agent } from "node:http"
+import { createRequire } from "node:module"
 import { connect } from "node:net"
 import { test } from "node:test"
-import { fileURLToPath } from "node:url"
 import { createClient } from "../../../src/gateway/web/roomraft.js"
 import { testGame } from "../../../src/gateway/web/roomraft-testing.js"
-import { eventually, folder, realNode, WebSocket } from "./fixture.mjs"
+import { eventually, folder, realNode } from "./fixture.mjs"
 
+// Unlike Node's own class, it takes an agent, which can hold back a connection. It comes by NODE_PATH.
+const WebSocket = createRequire(import.meta.url)("ws")
 const PLAYS = Number(process.env.PLAYS ?? 10)
 const SIGNALS = { restart: "SIGTERM", crash: "SIGKILL" }
 /** A timer fires within its own step or never, so the machine's speed decides nothing. */
@@ -37,7 +39,7 @@ test("generated plays with a restart and a restore go the same way in the kit an
 })
 
 async function compare(context, stepsOf, settings = "") {
-  const flags = ["--room", `probe=${fileURLToPath(new URL("probe.js", import.meta.url))}${settings}`, "--jwt-secret-file", `${folder}/key`]
+  const flags = ["--room", `probe=${import.meta.dirname}/probe.js${settings}`, "--jwt-secret-file", `${folder}/key`]
   const plays = []
   for (let seed = 1; seed <= PLAYS; seed++) plays.push(await playInKit(context, flags, stepsOf(seed)))
 

@@ -2,14 +2,12 @@
 import { execFile, spawn } from "node:child_process"
 import { once } from "node:events"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
-import { createRequire } from "node:module"
 import { tmpdir } from "node:os"
 import { createInterface } from "node:readline"
 import { setTimeout as sleep } from "node:timers/promises"
 import { promisify } from "node:util"
 import { testGame } from "../../../src/gateway/web/roomraft-testing.js"
 
-export const WebSocket = createRequire(import.meta.url)("/usr/share/nodejs/ws")
 export const KIT = new URL("../../../src/gateway/web/roomraft-testing.js", import.meta.url).href
 export const folder = mkdtempSync(`${tmpdir()}/roomraft-testing-`)
 process.on("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }))

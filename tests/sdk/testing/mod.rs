@@ -29,7 +29,7 @@ fn breakpoints_show_the_values_of_the_node() {
 }
 
 #[test]
-#[ignore = "needs node"]
+#[ignore = "needs node and npm"]
 fn kit_and_real_node_agree_on_generated_plays() {
     run("against_server.mjs");
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { test } from "node:test"
 import { createClient } from "../../../src/gateway/web/roomraft.js"
 import { testGame } from "../../../src/gateway/web/roomraft-testing.js"
-import { flagsOf, realNode, started, WebSocket } from "./fixture.mjs"
+import { flagsOf, realNode, started } from "./fixture.mjs"
 
 const CHANCE = `inputs: { draw: () => [Date.now(), +new Date(), Math.random(), crypto.randomUUID()] }`
 const COUNTER = `state: () => ({ count: 0 }), inputs: { add: (room) => ++room.state.count, save: (room) => room.save() }`
@@ -78,7 +78,7 @@ test("a real node has the real time and unpredictable numbers", async (context) 
   const draws = [await (await started(context, CHANCE)).ada.request("draw")]
   for (let run = 0; run < 2; run++) {
     const node = await realNode(context, flags)
-    const room = await createClient(node.address, { WebSocket }).joinOrCreate("game", { private: true })
+    const room = await createClient(node.address).joinOrCreate("game", { private: true })
     const before = Date.now()
     const draw = await room.request("draw")
     assert.ok(draw.slice(0, 2).every((time) => before <= time && time <= Date.now()), String(draw))
