@@ -36,7 +36,7 @@ module.exports = [
     },
   },
   { files: ["examples/*/*.js", "tests/sdk/frameworks/*.js"], languageOptions: { globals: globals.browser } },
-  { files: ["examples/database/*.js"], languageOptions: { sourceType: "commonjs", globals: globals.node } },
+  { files: ["examples/database/*.js"], languageOptions: { ecmaVersion: "latest", sourceType: "commonjs", globals: globals.node } },
   {
     // These run in QuickJS.
     files: ["src/script/**/*.js", "tests/{scripts,cluster,sdk/testing}/**/*.js"],
@@ -48,5 +48,5 @@ module.exports = [
     // These rules do not understand types, so they are left to tsc.
     rules: { "no-undef": "off", "no-unused-vars": "off" },
   },
-  { files: ["**/*.mjs", "src/sdk/js/testing/*.js"], languageOptions: { globals: globals.nodeBuiltin } },
+  { files: ["**/*.mjs", "src/sdk/js/testing/*.js"], languageOptions: { ecmaVersion: "latest", globals: globals.nodeBuiltin } },
 ]

@@ -55,6 +55,9 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: .github/pack clients archives
       - uses: actions/upload-artifact@v6
         with:

@@ -485,12 +485,10 @@ var WAIT_STEP_MS = { min: 10, max: 50 }, WAIT_MAX_MS = 6e4, WEBHOOK_MAX_MS = 15e
    * @param {unknown} event @param {string} id
    */
   async #post(event, id) {
-    let call = { isRunning: !0 }, timer, tooLate = new Promise((_, reject) => {
-      let problem = `the test's webhook has not answered within ${WEBHOOK_MAX_MS / 1e3} s`, fail = () => {
-        this.#failures.push(problem), reject(new Error(problem));
-      };
-      this.#replay || (timer = setTimeout2(fail, WEBHOOK_MAX_MS));
-    });
+    let call = { isRunning: !0 }, { promise: tooLate, reject } = Promise.withResolvers(), fail = () => {
+      let problem = `the test's webhook has not answered within ${WEBHOOK_MAX_MS / 1e3} s`;
+      this.#failures.push(problem), reject(new Error(problem));
+    }, timer = this.#replay ? void 0 : setTimeout2(fail, WEBHOOK_MAX_MS);
     try {
       let answer = this.#webhookCall.run(call, () => this.#webhook(event, id));
       return JSON.stringify({ Ok: await Promise.race([answer, tooLate]) ?? null });

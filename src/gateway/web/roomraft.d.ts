@@ -1,4 +1,4 @@
-/** The roomraft client for browsers, workers, Node 20 or later, and other runtimes with a WebSocket class and timers. */
+/** The roomraft client for browsers, workers, Node 26 or later, and other runtimes with a WebSocket class and timers. */
 
 /**
  * Makes a {@link Client}, whose states TypeScript knows to be read-only.
@@ -96,7 +96,7 @@ export class Client<Rooms = any> {
 }
 
 export interface ClientOptions {
-  /** The WebSocket class, such as that of the package `ws` in Node 20. Default: the global one. */
+  /** The WebSocket class, such as a wrapper of WeChat's `wx.connectSocket`. Default: the global one. */
   WebSocket?: new (url: string) => any
   /** The player's login token, or a function that returns it. The function is called for each login. */
   token?: string | (() => string | Promise<string>)

@@ -1,7 +1,6 @@
 // Generates the scripts in src/gateway/web from the modules in src. With --check, fails if one is out of date instead.
 import { readFileSync, writeFileSync } from "node:fs"
 import { createRequire } from "node:module"
-import { fileURLToPath } from "node:url"
 
 // The pinned version comes from tests/run by NODE_PATH, or from `npm ci` in .config.
 const { buildSync, transformSync } = createRequire(new URL("../../../.config/package.json", import.meta.url))("esbuild")
@@ -13,6 +12,7 @@ const SCRIPTS = [
   { name: "roomraft-room", entry: "rules.js", title: "Helpers for the script of a roomraft room" },
   { name: "roomraft-testing", entry: "../testing/index.js", title: "Tests of a game's scripts, in Node", isForNode: true },
 ]
+/** For browsers, game engines and QuickJS. */
 const TARGET = "es2022"
 /** Stands for the `#` of private members while names are shortened. */
 const PRIVATE = "$private$"
@@ -32,11 +32,11 @@ function minify(bundle) {
 for (const { name, entry, title, isForNode } of SCRIPTS) {
   const output = new URL(`../../gateway/web/${name}.js`, import.meta.url)
   const [{ text: bundle }] = buildSync({
-    entryPoints: [fileURLToPath(new URL(`src/${entry}`, import.meta.url))],
+    entryPoints: [`${import.meta.dirname}/src/${entry}`],
     bundle: true,
     external: ["react", "node:*"],
     format: "esm",
-    target: TARGET,
+    target: isForNode ? "node26" : TARGET,
     minifySyntax: true,
     write: false,
   }).outputFiles

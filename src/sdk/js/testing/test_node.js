@@ -140,15 +140,13 @@ export class TestNode {
    */
   async #post(event, id) {
     const call = { isRunning: true }
-    let timer
-    const tooLate = new Promise((_, reject) => {
+    const { promise: tooLate, reject } = Promise.withResolvers()
+    const fail = () => {
       const problem = `the test's webhook has not answered within ${WEBHOOK_MAX_MS / 1000} s`
-      const fail = () => {
-        this.#failures.push(problem)
-        reject(new Error(problem))
-      }
-      if (!this.#replay) timer = setTimeout(fail, WEBHOOK_MAX_MS)
-    })
+      this.#failures.push(problem)
+      reject(new Error(problem))
+    }
+    const timer = this.#replay ? undefined : setTimeout(fail, WEBHOOK_MAX_MS)
     try {
       const answer = this.#webhookCall.run(call, () => this.#webhook(event, id))
       return JSON.stringify({ Ok: (await Promise.race([answer, tooLate])) ?? null })
