@@ -12,8 +12,8 @@ use crate::fixture::{Guest, PROBE, in_memory, logged, new_room, script_log};
 #[ignore = "needs node"]
 async fn text_codecs_agree_with_node() {
     let cases = include_str!("codec_cases.js");
-    let program =
-        format!("{cases} console.log(JSON.stringify(Array.from(Array(20), (_, index) => results(index + 1))))");
+    let print = "console.log(JSON.stringify(Array.from(Array(20), (_, index) => results(index + 1))))";
+    let program = [include_str!("codec_reference.mjs"), cases, print].concat();
     let output = Command::new("node").args(["--input-type=module", "--eval", &program]).output().expect("node");
     let expected: Vec<Vec<Value>> = serde_json::from_slice(&output.stdout).expect("the results");
     let script = format!("{cases} export default {{ inputs: {{ results: (room, player, seed) => results(seed) }} }}");
