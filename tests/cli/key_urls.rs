@@ -12,7 +12,7 @@ use flate2::{
     read::{GzEncoder, ZlibEncoder},
 };
 use parking_lot::Mutex;
-use rcgen::{KeyPair, generate_simple_self_signed};
+use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, generate_simple_self_signed};
 use roomraft::client::{Client, ClientConfig};
 use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use serde_json::json;
@@ -36,7 +36,7 @@ struct Key(&'static str, KeyPair);
 
 impl Key {
     fn new(kid: &'static str) -> Self {
-        Self(kid, KeyPair::generate().expect("a key"))
+        Self(kid, KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("a key"))
     }
 
     fn set(&self) -> String {

@@ -3,7 +3,7 @@
 use std::fs;
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use rcgen::{KeyPair, PKCS_ED25519};
+use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ED25519};
 use roomraft::gateway::{Authenticator, SignedTokens};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -18,7 +18,7 @@ struct Provider(KeyPair);
 
 impl Provider {
     fn new() -> Self {
-        Self(KeyPair::generate().expect("a key"))
+        Self(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("a key"))
     }
 
     fn key_set(&self) -> String {

@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn key_set_requires_an_audience_and_selects_the_key_by_id() {
-        let [old, new] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
+        let [old, new] = [(); 2].map(|()| KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("a key"));
         let jwk = |kid, pair: &KeyPair| {
             let [x, y] = [1..33, 33..65].map(|part| URL_SAFE_NO_PAD.encode(&pair.public_key_raw()[part]));
             json!({ "kty": "EC", "crv": "P-256", "kid": kid, "x": x, "y": y })

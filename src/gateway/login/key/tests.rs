@@ -2,7 +2,7 @@ use base64::{
     Engine,
     engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
 };
-use rcgen::{CertificateParams, KeyPair};
+use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256};
 use serde_json::{Value, json};
 use test_support::tokens::Signer;
 
@@ -74,7 +74,7 @@ fn public_key_is_read_from_pem_and_jwk() {
 
 #[test]
 fn every_public_key_of_a_file_counts_unless_it_is_commented_out() {
-    let other = KeyPair::generate().unwrap();
+    let other = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
     let both = public(&(other.public_key_pem() + PEM));
     assert!(verifies(&both, SIGNATURE, RS256) && verifies(&both, &signature(&other), ES256));
     let one = public(&format!("# {}\n{PEM}", other.public_key_pem().replace('\n', "\n# ")));
@@ -83,7 +83,7 @@ fn every_public_key_of_a_file_counts_unless_it_is_commented_out() {
 
 #[test]
 fn only_the_first_certificate_of_a_chain_counts() {
-    let [own, issuer] = [(); 2].map(|()| KeyPair::generate().unwrap());
+    let [own, issuer] = [(); 2].map(|()| KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap());
     let chain = [&own, &issuer].map(|pair| CertificateParams::default().self_signed(pair).unwrap().pem());
     let file = public(&format!("subject=CN=accounts\n{}", chain.concat()));
     assert!(verifies(&file, &signature(&own), ES256) && !verifies(&file, &signature(&issuer), ES256));
@@ -102,7 +102,7 @@ fn error_explains_why_a_key_is_unusable() {
         (PEM.replace('\n', "\\n"), "a line of its own"),
         (PEM.to_owned() + &PEM[..200], "damaged"),
         (block("RSA PUBLIC KEY", &short_rsa), "2048"),
-        (KeyPair::generate().unwrap().serialize_pem(), "private"),
+        (KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap().serialize_pem(), "private"),
         (jwk().to_string()[..200].to_owned(), "not valid JSON"),
         (json!({ "keys": [] }).to_string(), "empty"),
         (json!({ "keys": [{ "kty": "EC", "d": "AA" }] }).to_string(), "private"),
