@@ -4,11 +4,13 @@ use std::{
     fs::File,
     io::{Error, Result},
     net::{TcpListener, UdpSocket},
+    ops::Range,
     path::{Path, PathBuf},
     process::Stdio,
     time::Duration,
 };
 
+use rand::seq::SliceRandom;
 use tempfile::TempDir;
 use tokio::{
     io::{AsyncBufReadExt, BufReader, Lines},
@@ -17,10 +19,12 @@ use tokio::{
 };
 
 use super::page::Place;
-use crate::{platform::process, quic::ClusterSecret};
+use crate::{platform::process, quic::ClusterSecret, util::task::try_join_all};
 
 /// Timeout for nodes to become ready, and for a node to stop gracefully.
 const READY_TIME: Duration = Duration::from_mins(1);
+/// Below those that the system hands out, or another program could get one before its node has bound it.
+const PORTS: Range<u16> = 21_000..32_768;
 
 /// One node process. Dropping it kills the process.
 #[derive(Debug)]
@@ -66,9 +70,8 @@ impl Cluster {
             self.nodes.push(node);
         }
         let started = Instant::now();
-        for node in &mut self.nodes {
-            node.ready(started + READY_TIME).await?;
-        }
+        // All at once: if one has ended, the others would wait for it, and hide the cause.
+        try_join_all(self.nodes.iter_mut().map(|node| node.ready(started + READY_TIME))).await?;
         Ok(started.elapsed())
     }
 
@@ -192,16 +195,14 @@ fn address(port: u16) -> String {
     format!("127.0.0.1:{port}")
 }
 
-/// Finds three free ports for each node: for peers (UDP), players and operators (TCP).
+/// Finds three free ports for each node: for peers, players and operators.
 fn free_ports(count: usize) -> Result<Vec<[u16; 3]>> {
-    // Hold all sockets open together so that the ports are distinct. The nodes rebind them shortly after.
-    let mut held = Vec::new();
-    for _ in 0..count {
-        let peers = UdpSocket::bind("127.0.0.1:0")?;
-        held.push((peers, TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?));
+    let mut ports: Vec<u16> = PORTS.collect();
+    ports.shuffle(&mut rand::rng());
+    let is_free = |port: &u16| TcpListener::bind(address(*port)).is_ok() && UdpSocket::bind(address(*port)).is_ok();
+    let free: Vec<u16> = ports.into_iter().filter(is_free).take(3 * count).collect();
+    if free.len() < 3 * count {
+        return Err(Error::other(format!("too few of the ports {PORTS:?} are free on 127.0.0.1")));
     }
-    let ports = held.iter().map(|(peers, players, operators)| {
-        Ok([peers.local_addr()?.port(), players.local_addr()?.port(), operators.local_addr()?.port()])
-    });
-    ports.collect()
+    Ok(free.as_chunks().0.to_vec())
 }
