@@ -45,7 +45,15 @@ async fn operator_in_chromium_kicks_bans_and_disposes_behind_a_proxy() {
     page.press_enter().await;
     page.until("!ask.open && ask.returnValue === 'no'", TEXT).await;
 
-    order(&mut page, "Kick", &format!("Kick {GUEST_ID}?"), &format!("Kicked {GUEST_ID}.")).await;
+    let kick_right_after_a_cancel = "new Promise((resolve) => {
+        const click = (text) => [...room.querySelectorAll('button')].find((it) => it.textContent === text).click()
+        click('Dispose'), ask.close(), click('Kick')
+        ask.addEventListener('close', () => resolve(true))
+    })";
+    page.run(kick_right_after_a_cancel).await.expect("a question");
+    page.shows_in("#ask", &format!("Kick {GUEST_ID}?")).await;
+    page.run("document.querySelector('#ask-yes').click()").await.expect("a question");
+    page.shows_in("#notice", &format!("Kicked {GUEST_ID}.")).await;
     assert_eq!(guest.heard("$left").await.expect("a reason")["reason"], "kicked by an operator");
     let _guest = join_guild(&node).await.expect("a kick is no ban");
     let (question, result) = (format!("Ban {GUEST_ID} for an hour?"), format!("Banned {GUEST_ID} for an hour."));

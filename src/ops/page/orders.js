@@ -40,9 +40,12 @@ function agreed({ question, verb }) {
   const dialog = /** @type {HTMLDialogElement} */ (at("ask"));
   at("ask-text").textContent = question;
   at("ask-yes").textContent = verb;
-  dialog.returnValue = "no";
   dialog.showModal();
-  return new Promise((resolve) => dialog.addEventListener("close", () => resolve(dialog.returnValue === "yes"), { once: true }));
+  return new Promise((resolve) => {
+    at("ask-yes").onclick = () => resolve(true);
+    // The event comes late, when the next question may be open.
+    dialog.onclose = () => dialog.open || resolve(false);
+  });
 }
 
 let silence = 0;
