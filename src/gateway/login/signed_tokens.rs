@@ -1,6 +1,6 @@
 //! Authentication with tokens signed by the game's account service (JWT, RFC 7519).
 
-use std::{fmt, sync::Once, time::UNIX_EPOCH};
+use std::{fmt, sync::Once, time::Duration};
 
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -12,6 +12,7 @@ use super::{
     token_header::{NO_TOKEN, signed_payload},
 };
 use crate::{
+    clock::Clock,
     gateway::{AuthError, Authenticator, User},
     model::PlayerId,
     protocol::lenient,
@@ -123,7 +124,7 @@ impl SignedTokens {
         let payload = signed_payload(token, &self.keys).map_err(AuthError)?;
         let payload = URL_SAFE_NO_PAD.decode(payload).map_err(|_| no_token())?;
         let registered: RegisteredClaims = serde_json::from_slice(&payload).map_err(|_| no_token())?;
-        let now_seconds = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64();
+        let now_seconds = Duration::from_millis(Clock::default().wall_ms()).as_secs_f64();
         let subject = registered.check(&self.audiences, &self.issuers, now_seconds).map_err(AuthError)?;
         // A user's name may end in a lone UTF-16 surrogate.
         let profile = lenient::parse(&payload).ok().filter(Value::is_object).ok_or_else(no_token)?;
