@@ -13,9 +13,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{
-    util::hash::sha256_hex,
-    util::private_files::{create_file, create_folder},
+use crate::util::{
+    hash::sha256_hex,
+    private_files::{create_file, create_folder},
 };
 
 /// The name of the subdirectory within a store.
