@@ -16,14 +16,15 @@ quick_lint_workflows() { with shellcheck with actionlint actionlint .github/work
 
 # The examples in TypeScript need their own packages, so the suite `sdk` checks their types.
 quick_lint_types() {
-  with npm each check_types src/sdk/js{,/testing} src/script src/ops/page examples/{tag,shooter,physics} tests/sdk/types
+  with npm each check_types src/sdk/js{,/testing} src/script src/ops/page examples/{tag,shooter,physics} tests/sdk/types \
+    bench/features
 }
 check_types() { tsc --project "$1" --typeRoots "${NODE_PATH%%:*}/@types"; }
 
 quick_lint_eslint() {
   with npm eslint --config .config/eslint.config.cjs \
     src/sdk/js src/script tests/{sdk,scripts,cluster} examples/{tag,shooter,database,physics,typescript,ranked} \
-    bench/{godot_peer,overload,packet_loss,ranked,rooms,state} bench/support/addresses.mjs bench/traffic/bun_relay.mjs &&
+    bench/{features,godot_peer,overload,packet_loss,ranked,rooms,state} bench/support/addresses.mjs bench/traffic/bun_relay.mjs &&
     with npm lint_page_script examples/coins.html
 }
 lint_page_script() {
