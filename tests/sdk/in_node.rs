@@ -81,6 +81,12 @@ fn data_arrives_whole_or_the_call_throws() {
 
 #[test]
 #[ignore = "needs node"]
+fn patches_find_their_fields_in_objects_of_any_size() {
+    run(&["client/key_order.mjs"]);
+}
+
+#[test]
+#[ignore = "needs node"]
 fn every_limit_is_reported_by_name() {
     run(&["client/limits.mjs"]);
 }

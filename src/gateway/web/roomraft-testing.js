@@ -196,6 +196,9 @@ function typeName(type) {
   if (typeof type != "string" && typeof type != "number") throw new TypeError("the type of a message must be a string or a number");
   return String(type);
 }
+function own2(target, key) {
+  return key === "__proto__" && !Object.prototype.hasOwnProperty.call(target, key) && Object.defineProperty(target, key, { writable: !0, enumerable: !0, configurable: !0 }), key;
+}
 function shown(key, value) {
   if (typeof value != "object" || !value || Array.isArray(value)) return value;
   let kind = Object.prototype.toString.call(value).slice(8, -1);
@@ -655,9 +658,6 @@ function isMessage([type]) {
 var PACKET = { request: 0, response: 1, error: 2, message: 3, step: 8, heartbeat: 9 };
 
 // src/sdk/js/src/state.js
-function own2(target, key) {
-  return key === "__proto__" && !Object.prototype.hasOwnProperty.call(target, key) && Object.defineProperty(target, key, { writable: !0, enumerable: !0, configurable: !0 }), key;
-}
 function updated(value, { data, whole, patch = !1, nulls = [] }, { freezeState }) {
   let next = whole ? data : nulls.reduce(withNull, merged(value, data, patch));
   return freezeState ? frozen(next, value) : next;

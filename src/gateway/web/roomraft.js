@@ -18,24 +18,24 @@ Array.from(new Set(i.concat(this.#learned))).slice(0,LEARNED_MAX)}remember(e){re
 let t=i=>withoutQuery(i)===e[0]?0:1;return this.ordered().sort((i,r)=>t(i)-t(r))}isLearned(e){return this.#learned.includes(e)}hasFailed(e){return Date.now()-(this.#failedAt.get(e)??-1/0)<
 FAILURE_KEPT_MS}onFailed(e){if(!untilShown){for(let t of this.#failedAt.keys())(t===e||!this.hasFailed(t))&&this.#failedAt.delete(t);this.#failedAt.set(e,Date.now())}}onConnected(e){
 this.#failedAt.delete(e)}#usable(e,t){let i=resolveRedirect(e,t);return i&&!this.#given.some(r=>parseUrl(r).host===parseUrl(i).host)?[i]:[]}};function toJson(e){return JSON.stringify(
-e,shown)}function typeName(e){if(typeof e!="string"&&typeof e!="number")throw new TypeError("the type of a message must be a string or a number");return String(e)}function shown(e,t){if(typeof t!="obj\
-ect"||!t||Array.isArray(t))return t;let i=Object.prototype.toString.call(t).slice(8,-1);if(i==="Object")return t;if(i==="Set"||i.endsWith("Array"))return Array.from(t);if(i==="Map"&&Array.from(t.keys()).
-every(r=>Object(r)!==r))return Object.fromEntries(t);if(Object.keys(t).length)return t;throw new TypeError(`"${e}" cannot be sent: JSON has no form for this ${i}`)}var SENTENCES={CONNECTION_CLOSED:"Th\
-ere is no connection to the server.",TIMEOUT:"The server has not answered in time.",UNAVAILABLE:"The game is not available right now."},RoomraftError=class extends Error{name="RoomraftError";closeCode;constructor(e,t,i){
-super(t),this.code=e,this.reason=i,this.detail=t}};function failure(e,t,i,r=SENTENCES[e]??t){return Object.assign(new RoomraftError(e,t,i),{message:r})}function removal(e){return e==="the match has no\
-t filled"?failure("REMOVED",e,"unfilled"):e!=="another connection has taken this seat"?failure("REMOVED",e):failure("REMOVED",e,"replaced","You are now playing in another tab, or on another device.")}
-var BlockedAddressError=class extends RoomraftError{};function throwIfAborted(e){if(!e?.aborted)return;let{reason:t=Object.assign(new Error("the call was aborted"),{name:"AbortError"})}=e;throw t}function isTemporary(e){
-let t=["UNAVAILABLE","RATE_LIMITED","TIMEOUT","CONNECTION_CLOSED"];return e instanceof RoomraftError&&t.includes(e.code)}function defer(e){globalThis.queueMicrotask?globalThis.queueMicrotask(e):Promise.
-resolve().then(e)}function isPage(){return!!globalThis.addEventListener}function preciseNow(){return globalThis.performance?.now?.()??Date.now()}function warn(e){globalThis.console?.warn(`roomraft: ${e}`)}
-var PREFIX="roomraft seat of ";function namedSeat(e){try{return e&&isPage()?JSON.parse(globalThis.localStorage[PREFIX+e]):void 0}catch{return}}function storeNamedSeat(e,t){try{e&&isPage()&&(globalThis.
-localStorage[PREFIX+e]=JSON.stringify(t))}catch{}}var CLOCK_PING=Symbol.for("roomraft.clockPing"),STEP_MS=1e3,THROTTLED_MS_MAX=12e4;function countdown(e,t,i){let r=()=>setTimeout(s,Math.min(e,STEP_MS)),
-a=stopwatch(),s=()=>{let n=a();!untilShown&&!i?.()&&(e-=n),e>0?$=r():t()},$=r();return()=>clearTimeout($)}function stopwatch(){let e=Date.now();return()=>{let t=Date.now()-e;return e+=t,globalThis.document?.
-hidden&&t<=THROTTLED_MS_MAX?Math.max(t,STEP_MS):STEP_MS}}function subscribe(e,t){return e.add(t),()=>{e.delete(t)}}function notify(e=[],...t){for(let i of Array.from(e))try{i(...t)}catch(r){defer(()=>{
-throw r})}}var MISSED="$missed",SeenMessages=class{#highest;#binary;#plain;#hasCaughtUp=!1;constructor({highest:e,binary:t=0,plain:i=0}={}){this.#highest=new Map(
-e),this.#binary=t,this.#plain=i}get stored(){return{highest:Array.from(this.#highest),binary:this.#binary,plain:this.#plain}}add({type:e,run:t,n:i=0}){return t===
-void 0?(e?.[0]!=="$"&&this.#plain++,!0):i<=(this.#highest.get(t)??0)?!1:(this.#highest.set(t,i),!0)}addBinary(){this.#binary++}catchUp({dropped:e,binary:t=this.#binary,
-plain:i=this.#plain},r){let a=e&&this.add(e)||t!==this.#binary||i!==this.#plain,s=r&&!this.#hasCaughtUp;return this.#binary=t,this.#plain=i,this.#hasCaughtUp=
-!0,a&&!s}},EARLY_MAX=1e3,ANY_TYPE="*",OWN="$own",ERROR="$error",Inbox=class{#handlers=new Map;#early=[];#droppedCount=0;#hasMissed=!1;#keepsMessages;constructor(e){
+e,shown)}function typeName(e){if(typeof e!="string"&&typeof e!="number")throw new TypeError("the type of a message must be a string or a number");return String(e)}function own(e,t){return t==="__proto\
+__"&&!Object.prototype.hasOwnProperty.call(e,t)&&Object.defineProperty(e,t,{writable:!0,enumerable:!0,configurable:!0}),t}function shown(e,t){if(typeof t!="object"||!t||Array.isArray(t))return t;let i=Object.
+prototype.toString.call(t).slice(8,-1);if(i==="Object")return t;if(i==="Set"||i.endsWith("Array"))return Array.from(t);if(i==="Map"&&Array.from(t.keys()).every(r=>Object(r)!==r))return Object.fromEntries(
+t);if(Object.keys(t).length)return t;throw new TypeError(`"${e}" cannot be sent: JSON has no form for this ${i}`)}var SENTENCES={CONNECTION_CLOSED:"There is no connection to the server.",TIMEOUT:"The \
+server has not answered in time.",UNAVAILABLE:"The game is not available right now."},RoomraftError=class extends Error{name="RoomraftError";closeCode;constructor(e,t,i){super(t),this.code=e,this.reason=
+i,this.detail=t}};function failure(e,t,i,r=SENTENCES[e]??t){return Object.assign(new RoomraftError(e,t,i),{message:r})}function removal(e){return e==="the match has not filled"?failure("REMOVED",e,"un\
+filled"):e!=="another connection has taken this seat"?failure("REMOVED",e):failure("REMOVED",e,"replaced","You are now playing in another tab, or on another device.")}var BlockedAddressError=class extends RoomraftError{};
+function throwIfAborted(e){if(!e?.aborted)return;let{reason:t=Object.assign(new Error("the call was aborted"),{name:"AbortError"})}=e;throw t}function isTemporary(e){let t=["UNAVAILABLE","RATE_LIMITED",
+"TIMEOUT","CONNECTION_CLOSED"];return e instanceof RoomraftError&&t.includes(e.code)}function defer(e){globalThis.queueMicrotask?globalThis.queueMicrotask(e):Promise.resolve().then(e)}function isPage(){
+return!!globalThis.addEventListener}function preciseNow(){return globalThis.performance?.now?.()??Date.now()}function warn(e){globalThis.console?.warn(`roomraft: ${e}`)}var PREFIX="roomraft seat of ";
+function namedSeat(e){try{return e&&isPage()?JSON.parse(globalThis.localStorage[PREFIX+e]):void 0}catch{return}}function storeNamedSeat(e,t){try{e&&isPage()&&(globalThis.localStorage[PREFIX+e]=JSON.stringify(
+t))}catch{}}var CLOCK_PING=Symbol.for("roomraft.clockPing"),STEP_MS=1e3,THROTTLED_MS_MAX=12e4;function countdown(e,t,i){let r=()=>setTimeout(s,Math.min(e,STEP_MS)),a=stopwatch(),s=()=>{let n=a();!untilShown&&
+!i?.()&&(e-=n),e>0?$=r():t()},$=r();return()=>clearTimeout($)}function stopwatch(){let e=Date.now();return()=>{let t=Date.now()-e;return e+=t,globalThis.document?.hidden&&t<=THROTTLED_MS_MAX?Math.max(
+t,STEP_MS):STEP_MS}}function subscribe(e,t){return e.add(t),()=>{e.delete(t)}}function notify(e=[],...t){for(let i of Array.from(e))try{i(...t)}catch(r){defer(()=>{throw r})}}var MISSED="$missed",SeenMessages=class{#highest;#binary;#plain;#hasCaughtUp=!1;constructor({
+highest:e,binary:t=0,plain:i=0}={}){this.#highest=new Map(e),this.#binary=t,this.#plain=i}get stored(){return{highest:Array.from(this.#highest),binary:this.#binary,
+plain:this.#plain}}add({type:e,run:t,n:i=0}){return t===void 0?(e?.[0]!=="$"&&this.#plain++,!0):i<=(this.#highest.get(t)??0)?!1:(this.#highest.set(t,i),!0)}addBinary(){
+this.#binary++}catchUp({dropped:e,binary:t=this.#binary,plain:i=this.#plain},r){let a=e&&this.add(e)||t!==this.#binary||i!==this.#plain,s=r&&!this.#hasCaughtUp;
+return this.#binary=t,this.#plain=i,this.#hasCaughtUp=!0,a&&!s}},EARLY_MAX=1e3,ANY_TYPE="*",OWN="$own",ERROR="$error",Inbox=class{#handlers=new Map;#early=[];#droppedCount=0;#hasMissed=!1;#keepsMessages;constructor(e){
 this.#keepsMessages=e}get hasUndelivered(){return this.#hasMissed||!!this.#early?.some(([,,e])=>e)}on(e,t){let i=typeof e=="number"?String(e):e,r=this.#handlers.get(i);
 r||this.#handlers.set(i,r=new Set),this.#early&&defer(()=>this.#flush());let a=subscribe(r,t);return()=>{a(),this.#awaitsHandler&&(this.#early??=[])}}deliver(e,t,i){
 e===ERROR&&!this.#handlers.get(e)?.size&&warn(t?.message),this.#pass(e,t,i)}reportLimit(e){setTimeout(()=>this.deliver(ERROR,{message:e}))}get #awaitsHandler(){return this.#keepsMessages&&
@@ -143,26 +143,28 @@ relay?void 0:i.unreachable;let r=await e.request(t,i);return r.relay&&(this.#off
 this.#isFirstRound&&isTemporary(t))throw e.error??t}}async #logIn(e){let{token:t}=this.#config;if(t===void 0)return;let i=await e.request("Authenticate",{token:typeof t=="funct\
 ion"?await t():t});if(!i.success)throw new RoomraftError("UNAUTHORIZED",i.error)}};function redirected(e,{roomId:t,reservation:i}){let{name:r,input:a}=e;if(r!=="JoinRoom")return e;let s=a.reservation?
 void 0:a.roomType;return{name:r,input:{...a,roomType:s,roomId:t,reservation:i}}}function relayed(e,t){return{...e,input:{...redirected(e,t).input,relay:t.relay}}}function avoiding(e,t){return{...e,input:{
-...e.input,unreachable:t}}}var STEP={descend:2,numbers:3,remove:4,insert:5,repeat:6},KEYS=new WeakMap,Reader=class{#names=[];#at=4;#bytes;#view;#options;constructor(e,t={}){
+...e.input,unreachable:t}}}var STEP={descend:2,numbers:3,remove:4,insert:5,repeat:6},KEYS=new WeakMap,SMALL_KEYS_MAX=128,Reader=class{#names=[];#at=4;#bytes;#view;#options;constructor(e,t={}){
 this.#options=t,this.#bytes=new Uint8Array(e),this.#view=new DataView(e),this.isState=String.fromCharCode(...this.#bytes.subarray(0,3))==="$rf",this.isOwn=this.#bytes[3]>
 1}read(e){let t=this.#read(e);if(this.#at>this.#bytes.length)throw new RangeError("a state is cut short");return t}#read(e){if(this.#bytes[3]%2){let t=this.#number(
 0,!1),i=new this.constructor(this.#view.buffer);return i.#at=this.#at,this.#at+=t,e=this.#writable(e),{value:e,changes:this.#change(e,i)}}return e=this.
-#value(),{value:e,changes:e}}#change(e,t){let i=KEYS.get(e),r=!1,a={};for(let s=0,$=0;;){let n=t.#number(0,!1),o=n%8;if(s+=(n-o)/8,!o)return this.#seal(e),r&&!i?Array.from(
-e):a;(o===STEP.insert||o===STEP.remove)&&(r=!0);let p=[STEP.numbers,STEP.remove,STEP.repeat].includes(o)?t.#bytes[t.#at++]:8;for(let h=p>>3;h--;){o===STEP.insert&&(i?i.splice(s,0,this.
-#key()):e.splice(s,0,null));let v=i?own(e,own(a,i[s])):s;if(o===STEP.remove){i?delete e[i.splice(s,1)[0]]:e.splice(s,1),a[v]=null;continue}let l=t.#at;o===STEP.descend&&($=l),o===STEP.
-repeat&&(t.#at=$),o===STEP.descend||o===STEP.repeat?(e[v]=this.#writable(e[v]),a[v]=this.#change(e[v],t)):a[v]=e[v]=o===STEP.numbers?this.#number(p%8):this.#value(),
-o===STEP.repeat&&(t.#at=l),s++}}}#writable(e){if(!this.#options.immutableState&&Object.isExtensible(e))return e;let t=KEYS.get(e);if(!t)return Array.from(e);let i={...e};return KEYS.
-set(i,t),i}#seal(e){return this.#options.freezeState?Object.freeze(e):e}#value(){let e=this.#bytes[this.#at++];if(e<5)return this.#number(e);if(e<8)return[
-null,!1,!0][e-5];let t=this.#number(0,!1);if(e===8)return this.#text(t);if(e===9)return this.#seal(Array.from({length:t},()=>this.#value()));let i=Array.from({length:t},
-()=>""),r={};return i.forEach((a,s)=>r[own(r,i[s]=this.#key())]=this.#value()),KEYS.set(r,i),this.#seal(r)}#key(){let e=this.#number(0,!1);return e%2?this.#names[(e-
-1)/2]??=this.#text(this.#number(0,!1)):this.#text(e/2)}#text(e){return decodeUtf8(this.#bytes,this.#at,this.#at+=e)}#number(e,t=!0){if(e===
-1)return this.#view.getFloat32((this.#at+=4)-4,!0);if(e===2)return this.#view.getFloat64((this.#at+=8)-8,!0);let i=0;for(let r=1,a=128;a>127;r*=128)i+=(a=this.#bytes[this.
-#at++])%128*r;return t&&(i=i%2?-(i+1)/2:i/2),e?i/(e===3?10:100):i}};function own(e,t){return t==="__proto__"&&!Object.prototype.hasOwnProperty.call(e,t)&&Object.defineProperty(e,t,{writable:!0,
-enumerable:!0,configurable:!0}),t}function updated(e,{data:t,whole:i,patch:r=!1,nulls:a=[]},{freezeState:s}){let $=i?t:a.reduce(withNull,merged(e,t,r));return s?frozen($,e):$}function frozen(e,t){if(e===
-t||Object(e)!==e)return e;for(let i of Object.keys(e))frozen(e[i],t?.[i]);return Object.freeze(e)}function merged(e,t,i){if(Object(t)!==t||Array.isArray(t))return t;let r=Object(e)!==e||Array.isArray(
-e)?{}:{...e};for(let a in t)t[a]===null?delete r[a]:r[own(r,a)]=i?merged(r[a],t[a],!0):t[a];return r}function withNull(e,[t,...i]){return{...e,[t]:i.length?withNull(e[t],i):null}}function keepWritable(e,t,i=!0){
-for(let r of t){let a=e[r];Object.defineProperty(e,r,{get:()=>a,set(s){a=s},enumerable:i})}}var MEMORY=Symbol("memory"),RECONNECT_TIMEOUT_MS=6e4,HIDDEN_OUTAGE_MS=18e4,LEAVE_TIMEOUT_MS=3e3,LEAVE_RETRY_MS=250,
-SHORT_LIVED_MS=2e3,OWN_STATE_WAIT_MS=1e3,WAKE_EVENTS=["online","pageshow","visibilitychange"],Room=class{id="";playerId="";token="";state;own;#status="joining";#config;#link;#hasEnded=!1;#playerData;#search;#connectedAt=0;#relayedPast;#shortLivedCount=0;#tolerance=1;#leaving;#onEnd;#inbox;#rollbacks=new Rollbacks;#moments=new Moments;#seen=new SeenMessages;#deadlines=new Map;#outbox=new Outbox(
+#value(),{value:e,changes:e}}#change(e,t){let i=Array.isArray(e)?void 0:KEYS.get(e)??Object.keys(e),r=!1,a={};for(let s=0,$=0;;){let n=t.#number(0,!1),o=n%8;if(s+=(n-o)/8,!o)break;
+(o===STEP.insert||o===STEP.remove)&&(r=!0);let p=o===STEP.numbers||o===STEP.remove||o===STEP.repeat?t.#bytes[t.#at++]:8;if(o===STEP.remove){let h=(i??e).splice(s,p>>3);for(let v of i?h:
+[])delete e[v],a[own(a,v)]=null;continue}o===STEP.insert&&(i?i.splice(s,0,this.#key()):e.splice(s,0,null));for(let h=s+(p>>3);s<h;s++){let v=i?own(e,own(a,i[s])):s,l=t.#at;o===STEP.descend&&
+($=l),o===STEP.repeat&&(t.#at=$),o===STEP.descend||o===STEP.repeat?a[v]=this.#change(e[v]=this.#writable(e[v]),t):a[v]=e[v]=o===STEP.numbers?this.#number(p%8):this.#value(),
+o===STEP.repeat&&(t.#at=l)}}return r&&i&&this.#noteOrder(e,i),this.#seal(e),r&&!i?Array.from(e):a}#writable(e){if(!this.#options.immutableState&&Object.isExtensible(
+e))return e;if(Array.isArray(e))return Array.from(e);let t=KEYS.get(e),i=t&&t.length>SMALL_KEYS_MAX?largeCopy(e):{...e};return t&&KEYS.set(i,t),i}#noteOrder(e,t){let i=this.#options.freezeState&&
+t.length<=SMALL_KEYS_MAX&&Object.keys(e);i&&t.every((r,a)=>r===i[a])?KEYS.delete(e):KEYS.set(e,t)}#seal(e){return this.#options.freezeState?Object.freeze(e):e}#value(){let e=this.
+#bytes[this.#at++];if(e<5)return this.#number(e);if(e<8)return[null,!1,!0][e-5];let t=this.#number(0,!1);if(e===8)return this.#text(t);if(e===9)return this.#seal(
+Array.from({length:t},()=>this.#value()));let i=Array.from({length:t},()=>""),r={};return i.forEach((a,s)=>r[own(r,i[s]=this.#key())]=this.#value()),this.#noteOrder(r,i),
+this.#seal(r)}#key(){let e=this.#number(0,!1);return e%2?this.#names[(e-1)/2]??=this.#text(this.#number(0,!1)):this.#text(e/2)}#text(e){
+return decodeUtf8(this.#bytes,this.#at,this.#at+=e)}#number(e,t=!0){if(e===1)return this.#view.getFloat32((this.#at+=4)-4,!0);if(e===2)return this.#view.
+getFloat64((this.#at+=8)-8,!0);let i=0;for(let r=1,a=128;a>127;r*=128)i+=(a=this.#bytes[this.#at++])%128*r;return t&&(i=i%2?-(i+1)/2:i/2),e?i/(e===3?10:100):i}};function largeCopy(e){
+let t=Object.create(null);for(let i of Object.keys(e))t[i]=e[i];return Object.setPrototypeOf(t,Object.prototype)}function updated(e,{data:t,whole:i,patch:r=!1,nulls:a=[]},{freezeState:s}){let $=i?t:a.
+reduce(withNull,merged(e,t,r));return s?frozen($,e):$}function frozen(e,t){if(e===t||Object(e)!==e)return e;for(let i of Object.keys(e))frozen(e[i],t?.[i]);return Object.freeze(e)}function merged(e,t,i){
+if(Object(t)!==t||Array.isArray(t))return t;let r=Object(e)!==e||Array.isArray(e)?{}:{...e};for(let a in t)t[a]===null?delete r[a]:r[own(r,a)]=i?merged(r[a],t[a],!0):t[a];return r}function withNull(e,[
+t,...i]){return{...e,[t]:i.length?withNull(e[t],i):null}}function keepWritable(e,t,i=!0){for(let r of t){let a=e[r];Object.defineProperty(e,r,{get:()=>a,set(s){a=s},enumerable:i})}}var MEMORY=Symbol("\
+memory"),RECONNECT_TIMEOUT_MS=6e4,HIDDEN_OUTAGE_MS=18e4,LEAVE_TIMEOUT_MS=3e3,LEAVE_RETRY_MS=250,SHORT_LIVED_MS=2e3,OWN_STATE_WAIT_MS=1e3,WAKE_EVENTS=["online","pageshow","visibilitychange"],Room=class{id="";playerId="";token="";state;own;#status="\
+joining";#config;#link;#hasEnded=!1;#playerData;#search;#connectedAt=0;#relayedPast;#shortLivedCount=0;#tolerance=1;#leaving;#onEnd;#inbox;#rollbacks=new Rollbacks;#moments=new Moments;#seen=new SeenMessages;#deadlines=new Map;#outbox=new Outbox(
 e=>this.#inbox.reportLimit(e));#requests=new Requests(()=>this.#linkToRoom);#statusHandlers=new Set;#stateHandlers=new Set;#ownHandlers=new Set;#tickHandlers=new Set;#settleFirstState=()=>{};#firstState=new Promise(
 e=>this.#settleFirstState=e);constructor(e){this.#config=e,this.#inbox=new Inbox(e.keepMessages),keepWritable(this,["id","playerId","token"]),keepWritable(this,["state","own"],
 !e.freezeState)}static async enter(e,t,{onEnd:i,urls:r=e.addresses.ordered(),signal:a,kept:s}){throwIfAborted(a);let $=new this(e);$.#onEnd=i,$.#playerData=t.input.playerData,$.#seen=

@@ -16,6 +16,17 @@ export function typeName(type) {
   return String(type)
 }
 
+/**
+ * Makes sure that a key names a field: a player may be called `__proto__`.
+ * @param {any} target
+ * @param {any} key
+ */
+export function own(target, key) {
+  if (key === "__proto__" && !Object.prototype.hasOwnProperty.call(target, key))
+    Object.defineProperty(target, key, { writable: true, enumerable: true, configurable: true })
+  return key
+}
+
 /** @param {string} key @param {any} value */
 function shown(key, value) {
   if (typeof value !== "object" || !value || Array.isArray(value)) return value

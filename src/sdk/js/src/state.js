@@ -1,11 +1,17 @@
 // Applies the server's state messages: the compact binary form, and JSON patches.
+import { own } from "./json.js"
 import { decodeUtf8 } from "./utf8.js"
 
 /** @typedef {Pick<import("roomraft").ClientOptions, "immutableState" | "freezeState">} StateOptions */
 
 const STEP = { descend: 2, numbers: 3, remove: 4, insert: 5, repeat: 6 }
-/** @type {WeakMap<object, string[]>} The keys of each object in a state, in the order of the server. */
+/**
+ * The keys of the objects in a state, in the order of the server. An entry costs more than the patch of a small object, so
+ * one that is frozen with its keys in that order has none.
+ * @type {WeakMap<object, string[]>}
+ */
 const KEYS = new WeakMap()
+const SMALL_KEYS_MAX = 128
 
 /** Reads one message with a state, or with its changes. `src/protocol/README.md` describes the bytes. */
 export class Reader {
@@ -55,7 +61,7 @@ export class Reader {
    * @param {Reader} steps
    */
   #change(target, steps) {
-    const keys = KEYS.get(target)
+    const keys = Array.isArray(target) ? undefined : (KEYS.get(target) ?? Object.keys(target))
     let hasShifted = false
     /** @type {any} */
     const changes = {}
@@ -63,46 +69,54 @@ export class Reader {
       const step = steps.#number(0, false)
       const action = step % 8
       at += (step - action) / 8
-      if (!action) {
-        this.#seal(target)
-        // Indexes mean nothing once the items of an array have moved.
-        return hasShifted && !keys ? Array.from(target) : changes
-      }
+      if (!action) break
       if (action === STEP.insert || action === STEP.remove) hasShifted = true
-      const packed = [STEP.numbers, STEP.remove, STEP.repeat].includes(action) ? steps.#bytes[steps.#at++] : 8
-      for (let count = packed >> 3; count--; ) {
-        if (action === STEP.insert) keys ? keys.splice(at, 0, this.#key()) : target.splice(at, 0, null)
-        const key = keys ? own(target, own(changes, keys[at])) : at
-        if (action === STEP.remove) {
-          keys ? delete target[keys.splice(at, 1)[0]] : target.splice(at, 1)
-          changes[key] = null
-          continue
+      const packed = action === STEP.numbers || action === STEP.remove || action === STEP.repeat ? steps.#bytes[steps.#at++] : 8
+      if (action === STEP.remove) {
+        const removed = (keys ?? target).splice(at, packed >> 3)
+        for (const key of keys ? removed : []) {
+          delete target[key]
+          changes[own(changes, key)] = null
         }
+        continue
+      }
+      if (action === STEP.insert) keys ? keys.splice(at, 0, this.#key()) : target.splice(at, 0, null)
+      for (const end = at + (packed >> 3); at < end; at++) {
+        const key = keys ? own(target, own(changes, keys[at])) : at
         const after = steps.#at
         if (action === STEP.descend) last = after
         if (action === STEP.repeat) steps.#at = last
         if (action === STEP.descend || action === STEP.repeat) {
-          target[key] = this.#writable(target[key])
-          changes[key] = this.#change(target[key], steps)
+          changes[key] = this.#change((target[key] = this.#writable(target[key])), steps)
         } else {
           changes[key] = target[key] = action === STEP.numbers ? this.#number(packed % 8) : this.#value()
         }
         if (action === STEP.repeat) steps.#at = after
-        at++
       }
     }
+    if (hasShifted && keys) this.#noteOrder(target, keys)
+    this.#seal(target)
+    // Indexes mean nothing once the items of an array have moved.
+    return hasShifted && !keys ? Array.from(target) : changes
   }
 
   /** @param {any} value An array or object that is about to change. */
   #writable(value) {
     // A store of the page may have frozen it.
     if (!this.#options.immutableState && Object.isExtensible(value)) return value
-    const keys = KEYS.get(value)
     // In V8, `slice` is a hundred times slower on a frozen array.
-    if (!keys) return Array.from(value)
-    const copy = { ...value }
-    KEYS.set(copy, keys)
+    if (Array.isArray(value)) return Array.from(value)
+    const keys = KEYS.get(value)
+    const copy = keys && keys.length > SMALL_KEYS_MAX ? largeCopy(value) : { ...value }
+    if (keys) KEYS.set(copy, keys)
     return copy
+  }
+
+  /** @param {object} value @param {string[]} keys In the order of the server. */
+  #noteOrder(value, keys) {
+    const order = this.#options.freezeState && keys.length <= SMALL_KEYS_MAX && Object.keys(value)
+    if (order && keys.every((key, place) => key === order[place])) KEYS.delete(value)
+    else KEYS.set(value, keys)
   }
 
   /** @param {object} value An array or object that is complete. */
@@ -122,7 +136,7 @@ export class Reader {
     /** @type {any} */
     const value = {}
     keys.forEach((_, place) => (value[own(value, (keys[place] = this.#key()))] = this.#value()))
-    KEYS.set(value, keys)
+    this.#noteOrder(value, keys)
     return this.#seal(value)
   }
 
@@ -147,15 +161,12 @@ export class Reader {
   }
 }
 
-/**
- * Makes sure that a key names a field: a player may be called `__proto__`.
- * @param {any} target
- * @param {any} key
- */
-function own(target, key) {
-  if (key === "__proto__" && !Object.prototype.hasOwnProperty.call(target, key))
-    Object.defineProperty(target, key, { writable: true, enumerable: true, configurable: true })
-  return key
+/** In V8, this is several times as fast as a spread if the object is large. @param {any} value */
+function largeCopy(value) {
+  // Without a prototype, `__proto__` is a key like any other.
+  const copy = Object.create(null)
+  for (const key of Object.keys(value)) copy[key] = value[key]
+  return Object.setPrototypeOf(copy, Object.prototype)
 }
 
 /**
