@@ -129,6 +129,12 @@ fn prediction_and_interpolation_survive_failover() {
 
 #[test]
 #[ignore = "needs node"]
+fn interpolation_shares_only_what_cannot_change() {
+    run(&["client/interpolation.mjs"]);
+}
+
+#[test]
+#[ignore = "needs node"]
 fn shooter_step_is_identical_on_client_and_server() {
     run(&["../../examples/shooter/agree.mjs"]);
 }

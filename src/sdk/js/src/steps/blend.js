@@ -1,23 +1,20 @@
 // Mixes two JSON values. Only positions and rotations are mixed: a score or an id between two others would be wrong.
 import { blendAngle, blendQuaternion, quaternionKeys } from "./rotation.js"
+import { own } from "../json.js"
 
 /** @typedef {import("roomraft/steps").Smoothing} Smoothing */
 
 const POSITIONS = ["x", "y", "z"]
 const JUMP = 100
 
-/** @template T @param {T} value @returns {T} */
-export function copy(value) {
-  return value === undefined ? value : JSON.parse(JSON.stringify(value))
-}
-
 /**
- * `base` with its positions and rotations moved by `part` towards those of `other`.
+ * `base` with its positions and rotations moved by `part` towards those of `other`. Parts that both share are not read.
  * @param {any} base @param {any} other @param {number} part @param {Smoothing} smoothing
  * @param {string} [name] The name of this field. The items of an array go by the array's name.
  * @returns {any}
  */
 export function blend(base, other, part, smoothing, name = "") {
+  if (base === other) return base
   if (typeof base === "number" && typeof other === "number") {
     const turn = smoothing.angles?.[name]
     if (typeof turn === "number" && turn > 0) return blendAngle(base, other, part, turn)
@@ -26,27 +23,54 @@ export function blend(base, other, part, smoothing, name = "") {
   if (!isAlike(base, other, smoothing)) return base
   const keys = quaternionKeys(base, other)
   if (keys?.concat(name).some((key) => isSmooth(key, smoothing))) return blendQuaternion(base, other, part, keys)
-  if (gap(base, other, smoothing, name, false) > (smoothing.jump ?? JUMP)) return base
-  if (Array.isArray(base)) return base.map((value, index) => blend(value, other[index], part, smoothing, name))
-  return Object.fromEntries(Object.entries(base).map(([key, value]) => [key, blend(value, other[key], part, smoothing, key)]))
+  return (Array.isArray(base) ? blendItems : blendFields)(base, other, part, smoothing, name)
+}
+
+/** @param {any[]} base @param {any[]} other @param {number} part @param {Smoothing} smoothing @param {string} name */
+function blendItems(base, other, part, smoothing, name) {
+  const mixed = Array.from(base)
+  let squares = 0
+  for (let index = 0; index < mixed.length; index++) {
+    const from = mixed[index]
+    const to = other[index]
+    if (from === to) continue
+    if (typeof from === "number") squares += gap(from, to, smoothing, name) ** 2
+    mixed[index] = blend(from, to, part, smoothing, name)
+  }
+  return isJump(squares, smoothing) ? base : mixed
+}
+
+/** @param {any} base @param {any} other @param {number} part @param {Smoothing} smoothing */
+function blendFields(base, other, part, smoothing) {
+  /** @type {any} */
+  const mixed = {}
+  let squares = 0
+  for (const key of Object.keys(base)) {
+    const from = base[key]
+    const to = other[key]
+    if (from !== to && typeof from === "number") squares += gap(from, to, smoothing, key) ** 2
+    mixed[own(mixed, key)] = blend(from, to, part, smoothing, key)
+  }
+  return isJump(squares, smoothing) ? base : mixed
+}
+
+/** @param {number} squares The square of a distance. @param {Smoothing} smoothing */
+function isJump(squares, { jump }) {
+  return Math.sqrt(squares) > (jump ?? JUMP)
 }
 
 /**
  * The distance between the positions in two values.
  * @param {any} one @param {any} other @param {Smoothing} smoothing @param {string} [name]
- * @param {boolean} [isDeep] Whether the objects and arrays inside them count.
  * @returns {number}
  */
-export function gap(one, other, smoothing, name = "", isDeep = true) {
+export function gap(one, other, smoothing, name = "") {
   if (typeof one === "number" && typeof other === "number") {
     return isSmooth(name, smoothing) && !smoothing.angles?.[name] ? Math.abs(one - other) : 0
   }
   if (!isAlike(one, other, smoothing)) return 0
   let sum = 0
-  for (const key of Object.keys(one)) {
-    if (!isDeep && typeof one[key] !== "number") continue
-    sum += gap(one[key], other[key], smoothing, Array.isArray(one) ? name : key) ** 2
-  }
+  for (const key of Object.keys(one)) sum += gap(one[key], other[key], smoothing, Array.isArray(one) ? name : key) ** 2
   return Math.sqrt(sum)
 }
 

@@ -1,6 +1,6 @@
-import { copy } from "./blend.js"
 import { Interpolation } from "./interpolation.js"
 import { Prediction } from "./prediction.js"
+import { copy } from "./snapshot.js"
 import { Timeline } from "./timeline.js"
 import { preciseNow } from "../runtime.js"
 

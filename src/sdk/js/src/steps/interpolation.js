@@ -1,4 +1,5 @@
-import { blend, copy } from "./blend.js"
+import { blend } from "./blend.js"
+import { snapshot } from "./snapshot.js"
 import { Timeline } from "./timeline.js"
 import { Unsmoothed } from "./unsmoothed.js"
 import { notify } from "../handlers.js"
@@ -37,7 +38,9 @@ export class Interpolation {
   constructor(room, read, options) {
     this.#timeline = Timeline.of(room)
     this.#options = options
-    this.#read = () => copy(read(room))
+    /** @type {any} */
+    let latest
+    this.#read = () => (latest = snapshot(read(room), latest))
     this.#frames = [{ tick: -Infinity, value: this.#read() }]
     this.#shown = { delayMs: options.delayMs ?? DELAY_MS, tick: -Infinity, at: 0 }
     if (options.isTarget ?? true) this.#timeline.targets.add(this.#shown)

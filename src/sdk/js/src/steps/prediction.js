@@ -1,6 +1,7 @@
 import { toJson } from "../json.js"
-import { blend, copy, gap } from "./blend.js"
+import { blend, gap } from "./blend.js"
 import { Pace } from "./pace.js"
+import { copy } from "./snapshot.js"
 import { Timeline } from "./timeline.js"
 import { Unsmoothed } from "./unsmoothed.js"
 import { preciseNow } from "../runtime.js"

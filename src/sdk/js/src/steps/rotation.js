@@ -2,6 +2,8 @@
 
 /** How far the length of a quaternion may be from 1. It allows for rounding to hundredths. */
 const LENGTH_ERROR_MAX = 0.02
+/** The same for one that was not rounded, but computed in 32 bits. */
+const FLOAT_ERROR_MAX = 1e-6
 
 /** @param {number} base @param {number} other @param {number} part @param {number} turn The size of a full turn. */
 export function blendAngle(base, other, part, turn) {
@@ -13,10 +15,15 @@ export function blendAngle(base, other, part, turn) {
  * @param {any} one @param {any} other
  */
 export function quaternionKeys(one, other) {
-  if (Array.isArray(one) ? one.length !== 4 : !("x" in one && "y" in one && "z" in one && "w" in one)) return undefined
+  if (Array.isArray(one) ? one.length !== 4 : !("w" in one && "x" in one && "y" in one && "z" in one)) return undefined
   const keys = Object.keys(one).filter((key) => typeof one[key] === "number" && typeof other[key] === "number")
-  const isUnit = (/** @type {any} */ value) => Math.abs(Math.sqrt(dot(value, value, keys)) - 1) <= LENGTH_ERROR_MAX
-  return keys.length === 4 && isUnit(one) && isUnit(other) ? keys : undefined
+  return keys.length === 4 && Math.max(lengthError(one, keys), lengthError(other, keys)) <= LENGTH_ERROR_MAX ? keys : undefined
+}
+
+/** @param {object} value */
+export function isRoundedQuaternion(value) {
+  const keys = quaternionKeys(value, value)
+  return keys !== undefined && lengthError(value, keys) > FLOAT_ERROR_MAX
 }
 
 /** @param {any} base @param {any} other @param {number} part @param {string[]} keys */
@@ -28,6 +35,11 @@ export function blendQuaternion(base, other, part, keys) {
   const length = Math.sqrt(dot(mixed, mixed, keys))
   for (const key of keys) mixed[key] /= length
   return mixed
+}
+
+/** @param {any} value @param {string[]} keys */
+function lengthError(value, keys) {
+  return Math.abs(Math.sqrt(dot(value, value, keys)) - 1)
 }
 
 /** @param {any} one @param {any} other @param {string[]} keys */
