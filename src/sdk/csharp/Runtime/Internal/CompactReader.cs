@@ -44,41 +44,47 @@ namespace Roomraft.Internal
             }
         }
 
+        /// <summary>Builds the result from front to back, so that an insertion or a removal moves no other child.</summary>
         JsonValue Changed(JsonValue old)
         {
             var isObject = old.Kind == JsonKind.Object;
-            var values = new List<JsonValue>(old.ValueArray);
+            var values = new List<JsonValue>(old.Count);
             // Copied only if fields come or go.
             List<string> keys = null;
-            for (int at = 0, lastDescent = 0; ;)
+            int at = 0, keysAt = 0, lastDescent = 0;
+            for (var step = Varint(ref _step); (step & 7) != End; step = Varint(ref _step))
             {
-                var step = Varint(ref _step);
                 var action = (int)(step & 7);
-                at += (int)(step >> 3);
-                if (action == End) break;
-                if (isObject && keys == null && (action == Insert || action == Remove)) keys = new List<string>(old.KeyArray);
-                var packed = action == Numbers || action == Remove || action == Repeat ? _bytes[_step++] : 8;
-                if (action == Remove)
-                {
-                    keys?.RemoveRange(at, packed >> 3);
-                    values.RemoveRange(at, packed >> 3);
-                    continue;
-                }
+                Keep(old.ValueArray, ref at, at + (int)(step >> 3), values);
+                if (isObject && (action == Insert || action == Remove))
+                    Keep(old.KeyArray, ref keysAt, at, keys = keys ?? new List<string>(old.Count));
                 if (action == Insert)
                 {
-                    keys?.Insert(at, Key());
-                    values.Insert(at, null);
+                    keys?.Add(Key());
+                    values.Add(Value());
+                    continue;
                 }
+                var packed = action == Numbers || action == Remove || action == Repeat ? _bytes[_step++] : 8;
+                var end = at + (packed >> 3);
+                if (end > old.Count) throw new IndexOutOfRangeException();
+                if (action == Remove) at = keysAt = end;
                 if (action == Descend) lastDescent = _step;
-                for (var end = at + (packed >> 3); at < end; at++)
+                for (; at < end; at++)
                 {
-                    if (action == Descend) values[at] = Changed(values[at]);
-                    else if (action == Repeat) values[at] = ChangedAgain(values[at], lastDescent);
-                    else values[at] = action == Numbers ? Number(packed & 7) : Value();
+                    if (action == Descend) values.Add(Changed(old[at]));
+                    else if (action == Repeat) values.Add(ChangedAgain(old[at], lastDescent));
+                    else values.Add(action == Numbers ? Number(packed & 7) : Value());
                 }
             }
+            Keep(old.ValueArray, ref at, old.Count, values);
             if (!isObject) return JsonValue.Array(values.ToArray());
+            if (keys != null) Keep(old.KeyArray, ref keysAt, old.Count, keys);
             return JsonValue.Object(keys?.ToArray() ?? old.KeyArray, values.ToArray());
+        }
+
+        static void Keep<T>(T[] old, ref int at, int end, List<T> kept)
+        {
+            while (at < end) kept.Add(old[at++]);
         }
 
         JsonValue ChangedAgain(JsonValue old, int steps)
