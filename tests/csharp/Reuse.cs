@@ -5,7 +5,7 @@ using System.Linq;
 using Roomraft;
 using static Check;
 
-/// <summary>Typed states with and without <see cref="ClientOptions.ReuseStateObjects"/>.</summary>
+/// <summary>Typed states with and without <see cref="ClientOptions.ReuseStateObjects"/>, and frames likewise.</summary>
 public static class Reuse
 {
     public struct Place { public float X, Y; }
@@ -127,6 +127,40 @@ public static class Reuse
             network.Last.FromRoom("$own", "{'score': 2}");
             room.Update();
             Items(network.Options.ReuseStateObjects ? "2 | 2" : "1 | 2", kept.Select(fighter => fighter.Score));
+        }
+    }
+
+    public static void AReusedFrameIsAlwaysWhatAFreshOneWouldBe()
+    {
+        var network = new Network();
+        var room = network.Join();
+        var fresh = new Interpolation<Arena>(room, each => each.State);
+        var reused = new Interpolation<Arena>(room, each => each.State) { ReuseObjects = true };
+        That(reused.Value() == null, "there is nothing to draw before the first state");
+        var patches = new RandomPatches();
+        for (var tick = 1; tick <= 300; tick++)
+        {
+            network.Last.FromRoom("$state", patches.Arena(), ", 'patch': true");
+            network.Last.Receive($"[3, '$tick', [{tick}, 20]]");
+            foreach (var ms in new[] { 20, 30 })
+            {
+                network.Advance(ms);
+                Equal(JsonValue.From(fresh.Value()), JsonValue.From(reused.Value()));
+            }
+        }
+    }
+
+    public static void OnlyAReusedFrameKeepsTheObjectsOfTheLastOne()
+    {
+        var network = new Network();
+        var room = network.Join();
+        var shown = new Interpolation<Arena>(room, each => each.State);
+        network.Last.ShowState("{'fighters': {'ada': {'score': 1}}}");
+        room.Update();
+        foreach (var reuses in new[] { false, true })
+        {
+            shown.ReuseObjects = reuses;
+            Equal(reuses, ReferenceEquals(shown.Value().Fighters["ada"], shown.Value().Fighters["ada"]));
         }
     }
 

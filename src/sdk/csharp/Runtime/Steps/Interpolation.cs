@@ -25,6 +25,7 @@ namespace Roomraft
         readonly Queue<Waiting> _waiting = new Queue<Waiting>();
         readonly ServerClock.Shown _shown = new ServerClock.Shown();
         readonly Unsmoothed _unsmoothed = new Unsmoothed();
+        readonly InPlace<T> _reused = new InPlace<T>();
         /// <summary>The tick to show. Time does not go back within an era.</summary>
         double _tick = double.NegativeInfinity;
         double _advancedAt;
@@ -61,7 +62,14 @@ namespace Roomraft
         public bool IsTarget { get { return _shown.IsTarget; } set { _shown.IsTarget = value; } }
 
         /// <summary>
-        /// What to draw now, as a new object. The room gets the tick of that moment with the next step, as <c>step.seen()</c>.
+        /// Whether <see cref="Value"/> returns the same objects each time, and changes only what has moved. Do not modify them,
+        /// or keep one to compare it with a later frame. Default: false, so that each frame is made of new objects.
+        /// </summary>
+        public bool ReuseObjects { get; set; }
+
+        /// <summary>
+        /// What to draw now. The room gets the tick of that moment with the next step, as <c>step.seen()</c>.
+        /// For a large value, see <see cref="ReuseObjects"/>.
         /// </summary>
         public T Value()
         {
@@ -78,7 +86,8 @@ namespace Roomraft
             _advancedAt = now;
             _clock.OnDrawn(_shown, _tick, now);
             Release(_tick);
-            return ValueAt(_tick).OrDefault<T>();
+            var value = ValueAt(_tick);
+            return ReuseObjects && !value.IsNull ? _reused.Read(value) : value.OrDefault<T>();
         }
 
         /// <summary>
