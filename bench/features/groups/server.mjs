@@ -21,7 +21,7 @@ async function* besideRooms(binary) {
   const create = () => cluster.http("/roomraft/create", { roomType: "table", metadata: { map: `map${made % 10}`, name: `room ${made++}` } })
   const list = (/** @type {object} */ query) => () => ada.call("ListRooms", { roomType: "table", ...query })
   const visit = () => ada.join({ roomType: "table", metadata: { map: "map3" } }).then(() => ada.leave())
-  for (const size of [100, 5000]) {
+  for (const size of [100, 3000]) {
     await each(size - made - 64, 32, create)
     const { ms } = await cpuTime(cluster.pids, () => each(64, 32, create))
     yield { feature: "create a room, among rooms", via: "HTTP", size, cost: ms / 64 }
@@ -63,12 +63,14 @@ async function findMatch(player, code) {
 /** @param {string} binary @returns {AsyncIterable<Figure>} */
 async function* withState(binary) {
   using cluster = await Cluster.start(binary, { rooms: [`board=${BOARD}`, `nap=${BOARD},sleep_after_ms=1`] })
-  await cluster.rest()
   for (const size of [100, 10_000]) {
     const [board, nap] = [`board:of${size}`, `nap:of${size}`]
     for (const room of [board, nap]) await cluster.ask(room, "fill", size)
     const ada = await cluster.player()
     await ada.join({ roomType: "board", roomKey: `of${size}` })
+    // The first request also waits for the save of the new rows.
+    await ada.request("save")
+    await cluster.rest()
     const wake = async () => {
       await cluster.ask(nap, "count")
       await until("the room's sleep", async () => (await cluster.http(`/room?id=${nap}`)).room.isAsleep)
