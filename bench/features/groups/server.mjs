@@ -68,8 +68,9 @@ async function* withState(binary) {
     for (const room of [board, nap]) await cluster.ask(room, "fill", size)
     const ada = await cluster.player()
     await ada.join({ roomType: "board", roomKey: `of${size}` })
-    // The first request also waits for the save of the new rows.
+    // The first requests after the rows were added cost several times as much.
     await ada.request("save")
+    await each(100, 1, () => ada.request("count"))
     await cluster.rest()
     const wake = async () => {
       await cluster.ask(nap, "count")
