@@ -25,7 +25,8 @@ use crate::{
     adapter::{AdapterError, Creator},
     clock::millis,
     model::{
-        PlayerId, Preferences, Public, RoomId, RoomRegistration, SeatId, SeatRequest, SeatTarget, ServerEpoch, ServerId,
+        PlayerId, Preferences, Public, RoomId, RoomRegistration, RoomState, SeatId, SeatRequest, SeatTarget,
+        ServerEpoch, ServerId,
     },
     protocol::lenient,
     registry::Rejection,
@@ -154,7 +155,9 @@ impl Groups {
             )));
         }
         self.hosting.claim_open_if_sharing(&request.room_type, &request.metadata).await;
-        self.placement.room_for(request, is_near).await
+        // Another group is about to take its seats in such a room, and has only a few attempts.
+        let awaits_creator = |room: &RoomRegistration| room.state == RoomState::Creating && room.seat_count == 0;
+        self.placement.room_for(request, |room| is_near(room) && !awaits_creator(room)).await
     }
 
     /// Reserves seats for the players not yet in the room. Returns all players' tokens, or `None` if the group needs
