@@ -215,6 +215,7 @@ impl Events {
             };
             if let Err(error) = checked {
                 tracing::debug!(%error, "a room is left to the next comparison");
+                self.hosting.compare_soon();
             }
         }
     }

@@ -114,6 +114,11 @@ impl RemoteRegistry for Core {
         self.census().failures
     }
 
+    fn time_since_trouble(&self) -> Option<Duration> {
+        let of_link = self.link().ok().and_then(|link| link.access().time_since_trouble());
+        of_link.into_iter().chain(self.data_loss.age()).min()
+    }
+
     boxed!(
         Core,
         async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {

@@ -86,6 +86,9 @@ impl Core {
             } else if !is_recovering {
                 counter.intact_at = Some(sent_at);
             }
+            if is_recovering {
+                self.link()?.access().note_trouble();
+            }
             counter.count = count;
             counter.probed_at = Some(sent_at);
             counter.loss.is_recovering = is_recovering;

@@ -12,6 +12,7 @@ mod first_start;
 mod founding;
 mod growth;
 mod handles;
+mod idle_rooms;
 mod last_saves;
 mod library_calls;
 mod nodes;

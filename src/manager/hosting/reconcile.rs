@@ -20,10 +20,19 @@ use crate::{
 /// Interval between reconciliations, unless the backend specifies a longer one.
 pub(crate) const PERIOD: Duration = Duration::from_secs(1);
 
+/// Listing a server's rooms costs a remote registry about 10 µs for each. Without a doubt, the server therefore pauses
+/// between two lists: for this long for each room, up to [`LIST_PAUSE_MAX`].
+const LIST_PAUSE_PER_ROOM: Duration = Duration::from_millis(15);
+const LIST_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// After a sign of a failover or a loss of data, every reconciliation lists the rooms for this long.
+const TROUBLE_LASTS: Duration = Duration::from_mins(1);
+
 /// The reconciler's next job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Work {
     Comparison,
+    /// A comparison that nothing has asked for. It lists this server's rooms only if that is due.
+    Routine,
     /// Only claim ownerless rooms.
     Claim,
 }
@@ -50,6 +59,20 @@ impl Schedule {
         let after_doubt = interval.mul_f64(self.jitter / 3.0).saturating_sub(PERIOD);
         self.compared_at.elapsed() >= interval.mul_f64(1.0 - self.jitter / 3.0)
             || self.doubted_at.is_some_and(|time| time.elapsed() >= after_doubt)
+    }
+}
+
+/// Decides whether a routine comparison lists this server's rooms.
+struct LastList {
+    at: Instant,
+    rooms: usize,
+}
+
+impl LastList {
+    /// `interval` is the time until the next comparison.
+    fn is_outdated(&self, interval: Duration, since_trouble: Option<Duration>) -> bool {
+        let pause = LIST_PAUSE_PER_ROOM.saturating_mul(self.rooms.try_into().unwrap_or(u32::MAX)).min(LIST_PAUSE_MAX);
+        self.at.elapsed() + interval >= pause || since_trouble.is_some_and(|time| time < TROUBLE_LASTS)
     }
 }
 
@@ -85,12 +108,21 @@ pub(crate) struct Reconciler {
     /// The remote registry's count of failed requests at the last check.
     failures: u64,
     stale_seats: StaleSeats,
+    last_list: LastList,
 }
 
 impl Reconciler {
     pub(crate) fn new(hosting: Arc<Hosting>) -> Self {
         let local = Arc::clone(&hosting.local);
-        Self { local, hosting, schedule: Schedule::from_now(), failures: 0, stale_seats: StaleSeats::default() }
+        let last_list = LastList { at: Instant::now(), rooms: 0 };
+        Self {
+            local,
+            hosting,
+            schedule: Schedule::from_now(),
+            failures: 0,
+            stale_seats: StaleSeats::default(),
+            last_list,
+        }
     }
 
     pub(crate) async fn run(mut self) {
@@ -99,12 +131,12 @@ impl Reconciler {
         while let Some(work) = due {
             if let Err(error) = self.do_work(work).await {
                 self.local.check_registration_after(&error);
-                if work == Work::Comparison {
+                if work != Work::Claim {
                     self.hosting.compare_soon();
                 }
                 tracing::debug!(%error, "the comparison with the registry failed");
             }
-            if work == Work::Comparison {
+            if work != Work::Claim {
                 self.schedule = Schedule::from_now();
             }
             due = cancel.run_until_cancelled(self.next_work()).await;
@@ -125,7 +157,7 @@ impl Reconciler {
                 schedule.doubted_at.get_or_insert_with(Instant::now);
             }
             if schedule.is_due(remote.comparison_interval()) {
-                return Work::Comparison;
+                return if schedule.doubted_at.is_some() { Work::Comparison } else { Work::Routine };
             }
             if hosting.has_reserved_place() {
                 return Work::Claim;
@@ -135,13 +167,17 @@ impl Reconciler {
 
     async fn do_work(&mut self, work: Work) -> AdapterResult<()> {
         match (self.local.registration().filter(|_| self.local.is_active()), work) {
-            (Some(server), Work::Comparison) => self.reconcile(&server).await,
+            (Some(server), Work::Comparison | Work::Routine) => self.reconcile(&server, work).await,
             (Some(server), Work::Claim) => self.hosting.take_orphans(&server).await,
-            (None, _) => Ok(()),
+            (None, _) => {
+                // The doubt, if any, is not settled.
+                self.last_list.rooms = 0;
+                Ok(())
+            }
         }
     }
 
-    async fn reconcile(&mut self, server: &ServerEpoch) -> AdapterResult<()> {
+    async fn reconcile(&mut self, server: &ServerEpoch, work: Work) -> AdapterResult<()> {
         self.local.adapter.check_for_loss(&self.local.types.specs().into_keys().collect::<Vec<_>>()).await;
         if self.local.types.has_changed.swap(false, Ordering::AcqRel) {
             let update = ServerUpdate { room_types: Some(self.local.types.specs()), ..ServerUpdate::default() };
@@ -154,14 +190,27 @@ impl Reconciler {
         let offered =
             if self.local.phase() == Phase::Running { self.hosting.take_offers(server).await } else { Ok(()) };
         let orphans = self.hosting.take_orphans(server).await;
-        offered.and(orphans).and(self.compare_rooms(server).await)
+        let compared =
+            if work == Work::Routine && !self.needs_list() { Ok(()) } else { self.compare_rooms(server).await };
+        offered.and(orphans).and(compared)
+    }
+
+    fn needs_list(&self) -> bool {
+        self.stale_seats.has_suspects()
+            || self.local.adapter.remote_registry().is_none_or(|remote| {
+                self.last_list.is_outdated(remote.comparison_interval().max(PERIOD), remote.time_since_trouble())
+            })
     }
 
     /// Starts owned rooms that are not running, and checks the ownership of running rooms that are not listed.
     async fn compare_rooms(&mut self, server: &ServerEpoch) -> AdapterResult<()> {
         let saved = self.hosting.saved_versions();
         let (listed, is_complete) = self.local.adapter.reachable_rooms(&server.server_id).await?;
-        saved.replace_lost(&listed, &*self.local.adapter);
+        self.last_list = LastList { at: Instant::now(), rooms: listed.len() };
+        if saved.replace_lost(&listed, &*self.local.adapter) {
+            // The save may fail, and more may be lost.
+            self.hosting.compare_soon();
+        }
         let freed = self.stale_seats.free(&self.hosting, &listed).await;
         let mut differences = compare(listed, self.hosting.table.epochs());
         // After a loss of data, the registry may list rooms here that have moved on.
@@ -187,6 +236,25 @@ impl Reconciler {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn pause_between_lists_grows_with_the_rooms_up_to_a_limit() {
+        for (rooms, interval_s, expected_s) in [(60, 1, 1), (1_000, 1, 14), (100_000, 1, 29), (100_000, 30, 30)] {
+            let (last, interval) = (LastList { at: Instant::now(), rooms }, Duration::from_secs(interval_s));
+            tokio::time::advance(interval).await;
+            while !last.is_outdated(interval, None) {
+                tokio::time::advance(interval).await;
+            }
+            assert_eq!(last.at.elapsed().as_secs(), expected_s, "{rooms} rooms");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn recent_trouble_ends_the_pause_between_lists() {
+        let last = LastList { at: Instant::now(), rooms: 100_000 };
+        assert!(last.is_outdated(PERIOD, Some(TROUBLE_LASTS / 2)));
+        assert!(!last.is_outdated(PERIOD, Some(TROUBLE_LASTS)));
+    }
 
     #[test]
     fn reconciliation_finds_rooms_to_start_and_rooms_to_recheck() {

@@ -112,8 +112,9 @@ impl Hosting {
 
 impl SavedVersions {
     /// Triggers a save in each room whose latest snapshot the backend has lost. The caller must read `records` after
-    /// creating `self`.
-    pub(super) fn replace_lost(self, records: &[RoomRegistration], backend: &Backend) {
+    /// creating `self`. Returns whether there is such a room.
+    pub(super) fn replace_lost(self, records: &[RoomRegistration], backend: &Backend) -> bool {
+        let mut has_lost = false;
         for record in records {
             if let Some((version, room)) = self.0.get(&record.room_id)
                 && record.snapshot_version.unwrap_or(0) < *version
@@ -123,8 +124,10 @@ impl SavedVersions {
                     backend.report_loss(&format!("room {} has an older snapshot again", record.room_id));
                 }
                 room.core().ask(Effect::SaveAgain);
+                has_lost = true;
             }
         }
+        has_lost
     }
 }
 

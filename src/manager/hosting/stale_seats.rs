@@ -23,6 +23,11 @@ pub(super) struct StaleSeats {
 }
 
 impl StaleSeats {
+    /// Whether the last scan has found seats that the next one may free.
+    pub(super) fn has_suspects(&self) -> bool {
+        !self.empty.is_empty()
+    }
+
     /// Frees the seats that have no player in two consecutive scans, which are `seat_hold` apart. One scan is not
     /// enough, because a joining player takes a seat shortly before entering the room.
     pub(super) async fn free(&mut self, hosting: &Hosting, records: &[RoomRegistration]) -> AdapterResult<()> {

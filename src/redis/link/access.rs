@@ -15,7 +15,7 @@ use redis::{
     cluster::NodeAddress,
     io::tcp::TcpSettings,
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{
     failure::{Failure, was_closed},
@@ -47,6 +47,8 @@ pub(in crate::redis) struct Access {
     /// Whether any connection has succeeded. Once set, connection errors no longer suggest checking the TLS settings.
     has_connected: AtomicBool,
     is_cluster: AtomicBool,
+    /// The last sign of a failover or a loss of data.
+    troubled_at: Mutex<Option<Instant>>,
     /// The timeout of one attempt of a command.
     pub(in crate::redis) attempt: Duration,
     /// The timeout for opening a connection.
@@ -94,6 +96,7 @@ impl Access {
             tls,
             has_connected: AtomicBool::new(false),
             is_cluster: AtomicBool::new(false),
+            troubled_at: Mutex::default(),
             // Allow two attempts within the call timeout.
             attempt: options.call_max / 2,
             opening: options.call_max / 4,
@@ -107,6 +110,15 @@ impl Access {
         }
         access.client(0).map_err(|error| Failure::of_connecting(&error).into_error(false))?;
         Ok(access)
+    }
+
+    /// Notes a sign that Redis may have lost writes, such as a broken connection or another master.
+    pub(in crate::redis) fn note_trouble(&self) {
+        *self.troubled_at.lock() = Some(Instant::now());
+    }
+
+    pub(in crate::redis) fn time_since_trouble(&self) -> Option<Duration> {
+        self.troubled_at.lock().map(|time| time.elapsed())
     }
 
     /// Returns all known data nodes, starting with the configured ones.

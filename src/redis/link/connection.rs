@@ -165,6 +165,9 @@ impl SharedConnection {
     fn open(&self, state: &mut State) -> watch::Receiver<Option<Result<OpenConnection, Failure>>> {
         let (tell, opening) = watch::channel(None);
         let turn = state.turn;
+        if turn > 0 {
+            self.access.note_trouble();
+        }
         state.turn += 1;
         state.opening = Some(opening.clone());
         let shared = self.clone();

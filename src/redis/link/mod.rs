@@ -233,6 +233,7 @@ impl Link {
                 }
                 Err(failure) => failure,
             };
+            self.inner.access.note_trouble();
             unknown |= failure.kind == FailureKind::Lost;
             let hopeless = matches!(failure.kind, FailureKind::Denied | FailureKind::Refused | FailureKind::Broken);
             let forbidden = unknown && matches!(repeat, Repeat::Never);

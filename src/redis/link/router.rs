@@ -159,6 +159,7 @@ impl Router {
     async fn send_to_node(&self, node: &Node, command: &Cmd, asking: bool) -> RedisResult<Value> {
         let reply = node.send(command, asking).await;
         if reply.as_ref().is_err_and(|error| is_misrouted(error) || node.down_since().is_some()) {
+            self.access.note_trouble();
             self.outdated.notify_one();
         }
         reply
@@ -183,6 +184,9 @@ impl Router {
         }
         self.access.set_cluster(topology.addresses());
         let mut table = self.table.lock();
+        if table.masters.iter().any(|(slot, old)| masters.get(slot).is_none_or(|new| new.address != old.address)) {
+            self.access.note_trouble();
+        }
         for (slot, address) in table.denials.drain() {
             // The address has passed to the slot's master, but the connection still leads to its former node.
             if let Some(master) = masters.get(&slot).filter(|master| master.address == address) {
