@@ -24,7 +24,10 @@ pub use crate::{
         node::{BackendMember, BackendNode},
     },
     health::ProblemKind,
-    model::encoding::sleep::Sleep,
+    model::{
+        encoding::sleep::Sleep,
+        room_filter::{IdSearch, RoomFilter},
+    },
     protocol::packet::Packet,
     registry::{
         details::{CarriedDetails, Evidence, Probation, RetryBackoff, RoomDetails},

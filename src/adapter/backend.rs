@@ -14,9 +14,9 @@ use super::{
 use crate::{
     health::HealthProblem,
     model::{
-        DistributedEvent, Epoch, NewRoom, OrphanClaim, PlayerId, RoomEpoch, RoomId, RoomQuery, RoomRegistration,
-        RoomState, RoomType, SavedLogins, SeatId, SeatRelease, SeatState, ServerEpoch, ServerId, ServerRegistration,
-        Sleep,
+        DistributedEvent, Epoch, NewRoom, OrphanClaim, PlayerId, RoomEpoch, RoomFilter, RoomId, RoomQuery,
+        RoomRegistration, RoomState, RoomType, SavedLogins, SeatId, SeatRelease, SeatState, ServerEpoch, ServerId,
+        ServerRegistration, Sleep,
     },
     registry::{Evidence, Rejection, RoomDetails, RoomImport},
     util::gather::Gather,
@@ -272,6 +272,19 @@ impl Backend {
         let online: BTreeSet<_> = servers.iter().map(|server| &server.server_id).gather();
         rooms.retain(|room| room.server_id.as_ref().is_some_and(|owner| online.contains(owner)));
         Ok(rooms)
+    }
+
+    /// Lists the rooms that match both `query` and `filter`, oldest first, by a local read.
+    pub(crate) async fn filtered_rooms(
+        &self,
+        query: &RoomQuery,
+        filter: &RoomFilter,
+    ) -> AdapterResult<Vec<RoomRegistration>> {
+        if let Some(registry) = self.internal() {
+            return registry.filtered_rooms(query, filter).await;
+        }
+        let all = self.rooms(&RoomQuery { limit: None, offset: None, ..query.clone() }, Consistency::Local).await?;
+        Ok(query.page_of(all.into_iter().filter(|room| filter.matches(room))).collect())
     }
 
     /// Whether only joins have needed the room so far.

@@ -12,8 +12,9 @@ use super::{
 use crate::{
     clock::Clock,
     model::{
-        DistributedEvent, Epoch, NewRoom, NodeId, OrphanClaim, PlayerId, RoomEpoch, RoomFailure, RoomId,
-        RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch, ServerId, ServerRegistration, Sleep,
+        DistributedEvent, Epoch, NewRoom, NodeId, OrphanClaim, PlayerId, RoomEpoch, RoomFailure, RoomFilter, RoomId,
+        RoomQuery, RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch, ServerId, ServerRegistration,
+        Sleep,
     },
     registry::{
         BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, NewEndings, RoomDetails,
@@ -127,6 +128,8 @@ pub trait InternalRegistry: Send + Sync {
         room_type: &RoomType,
         consistency: Consistency,
     ) -> AdapterResult<Vec<(RoomId, SeatId)>>;
+    /// Lists the rooms that match both `query` and `filter`, oldest first, by a local read.
+    async fn filtered_rooms(&self, query: &RoomQuery, filter: &RoomFilter) -> AdapterResult<Vec<RoomRegistration>>;
     /// Lists the rooms in which a player has a seat, joined or away, by a local read.
     async fn rooms_of_player(&self, player_id: &PlayerId) -> AdapterResult<Vec<RoomId>>;
     /// Lists a room's seats, by a local read.

@@ -14,9 +14,9 @@ use super::{
 use crate::{
     clock::{Clock, millis},
     model::{
-        DistributedEvent, Epoch, NewRoom, NodeId, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomId,
-        RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch, ServerId, ServerRegistration, ServerStatus,
-        Sleep,
+        DistributedEvent, Epoch, NewRoom, NodeId, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomFilter, RoomId,
+        RoomQuery, RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch, ServerId, ServerRegistration,
+        ServerStatus, Sleep,
     },
     registry::{
         BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, InternalOperation,
@@ -296,6 +296,10 @@ impl<B: RegistryBackend> InternalRegistry for B {
 
     async fn longest_lease(&self) -> AdapterResult<Duration> {
         self.look(Consistency::Local, |registry| Duration::from_millis(registry.lease_max_ms())).await
+    }
+
+    async fn filtered_rooms(&self, query: &RoomQuery, filter: &RoomFilter) -> AdapterResult<Vec<RoomRegistration>> {
+        Ok(self.view(Consistency::Local).await?.filtered_rooms(query, filter))
     }
 
     async fn rooms_of_player(&self, player_id: &PlayerId) -> AdapterResult<Vec<RoomId>> {

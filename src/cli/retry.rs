@@ -50,8 +50,7 @@ fn retry_all(request: &ChangeRequest) -> Result<(), Failure> {
 }
 
 fn failed_rooms(request: &ChangeRequest) -> Result<Vec<String>, Failure> {
-    let answer = request.query.with_list(request.query.ask("/rooms")?, "rooms")?;
-    let rooms = answer["rooms"].as_array().into_iter().flatten();
-    let failed = rooms.filter(|room| room["failure"].is_object() && room["serverId"].is_null());
+    let answer = request.query.with_list(request.query.ask("/rooms?failed=true")?, "rooms")?;
+    let failed = answer["rooms"].as_array().into_iter().flatten();
     Ok(failed.filter_map(|room| room["roomId"].as_str().map(str::to_owned)).collect())
 }

@@ -9,8 +9,9 @@ use super::{
 use crate::{
     adapter::{Consistency, EventFilter, RawSnapshot},
     model::{
-        DistributedEvent, Epoch, EventKind, EventPayload, KeptLogin, OrphanClaim, PlayerSnapshot, RoomEpoch, RoomId,
-        RoomPhase, RoomRegistration, RoomSnapshot, RoomState, RoomUpdate, SavedLogins, SeatState, Sleep,
+        DistributedEvent, Epoch, EventKind, EventPayload, IdSearch, KeptLogin, OrphanClaim, PlayerSnapshot, RoomEpoch,
+        RoomFilter, RoomId, RoomPhase, RoomQuery, RoomRegistration, RoomSnapshot, RoomState, RoomUpdate, SavedLogins,
+        SeatState, Sleep,
     },
     registry::{CallChange, CallContent, CallPlaces, Rejection, ServiceCall, SleepRule, StoredCall},
 };
@@ -167,6 +168,30 @@ pub(super) async fn a_pattern_matches_event_kinds_by_prefix(cluster: &Cluster) {
             assert_eq!(next_of_room(rooms, &room.room_epoch()).await.kind, kind);
         }
         assert_eq!(*next_event(chats, |_| true).await, wanted);
+    }
+}
+
+pub(super) async fn filters_apply_before_the_page_is_cut(cluster: &Cluster) {
+    let (owner, asleep) = saved_room(cluster).await;
+    owner.handle.put_to_sleep(&asleep.room_epoch(), 1, Sleep::new(None, None)).await.unwrap();
+    let (live, failed) = (owner.room(&asleep.room_type).await, owner.room(&asleep.room_type).await);
+    owner.handle.save_snapshot(failed.epoch, &snapshot(&failed, 1)).await.unwrap();
+    owner.handle.park_failed_room(&failed.room_epoch(), "missing field `best`").await.unwrap();
+    catch_up(&owner, &failed).await;
+    let any = RoomFilter::default;
+    let search = IdSearch::new(&failed.room_id.as_str().to_uppercase(), [live.room_id.clone()].into());
+    for (filter, offset, expected) in [
+        (RoomFilter { is_asleep: Some(true), ..any() }, 0, vec![&asleep]),
+        (RoomFilter { is_asleep: Some(false), ..any() }, 1, vec![&failed]),
+        (RoomFilter { has_failed: Some(true), ..any() }, 0, vec![&failed]),
+        (RoomFilter { has_failed: Some(false), ..any() }, 0, vec![&asleep, &live]),
+        (RoomFilter { search: Some(search), ..any() }, 0, vec![&live, &failed]),
+    ] {
+        let room_type = Some(asleep.room_type.clone());
+        let query = RoomQuery { room_type, offset: Some(offset), limit: Some(2), ..RoomQuery::default() };
+        let found = owner.handle.filtered_rooms(&query, &filter).await.unwrap();
+        let found: Vec<_> = found.iter().map(|room| &room.room_id).collect();
+        assert_eq!(found, expected.iter().map(|room| &room.room_id).collect::<Vec<_>>(), "{filter:?}");
     }
 }
 

@@ -25,7 +25,8 @@ macro_rules! __contract_cases {
                 what_is_above_a_limit_is_refused_by_name, an_owner_parks_a_room_only_with_a_snapshot;
             room_queries: every_part_of_a_query_must_hold, query_by_server_does_not_ignore_the_server,
                 pages_of_a_query_are_oldest_first, the_oldest_open_room_is_found,
-                closed_rooms_are_not_found;
+                closed_rooms_are_not_found,
+                rooms_with_space_are_listed_whatever_their_server_does;
             seats: a_seat_on_the_callers_server_is_joined_at_once, a_seat_elsewhere_is_held_until_confirmed,
                 a_held_seat_falls_free_and_is_not_confirmed_late, a_repeated_request_gets_the_same_seat,
                 a_consumed_reservation_is_counted_once, a_count_never_goes_below_zero,
@@ -61,7 +62,8 @@ macro_rules! __contract_cases {
                 only_a_due_timer_wakes_a_sleeping_room, a_sleeping_room_expires_with_its_snapshot,
                 logins_are_saved_with_their_snapshot, held_seats_are_listed_without_joined_ones,
                 a_full_server_sees_ownerless_rooms, an_event_for_one_server_reaches_it,
-                a_pattern_matches_event_kinds_by_prefix, last_calls_are_stored_only_with_the_removal;
+                a_pattern_matches_event_kinds_by_prefix, last_calls_are_stored_only_with_the_removal,
+                filters_apply_before_the_page_is_cut;
             offers: an_offered_room_goes_to_its_target_with_its_players, an_owner_takes_its_offer_back_by_claiming,
                 source_and_target_claim_at_once_and_one_wins, an_offer_ends_with_its_target,
                 a_room_that_cannot_be_restored_goes_back;

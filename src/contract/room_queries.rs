@@ -1,9 +1,9 @@
 //! Finding rooms.
 
-use super::cluster::{Cluster, by_id};
+use super::cluster::{Cluster, by_id, snapshot};
 use crate::{
     adapter::Consistency,
-    model::{Metadata, RoomQuery, RoomRegistration, RoomUpdate},
+    model::{Metadata, RoomQuery, RoomRegistration, RoomState, RoomUpdate, ServerStatus, ServerUpdate},
 };
 
 async fn found(cluster: &Cluster, query: RoomQuery) -> Vec<RoomRegistration> {
@@ -100,4 +100,26 @@ pub(super) async fn closed_rooms_are_not_found(cluster: &Cluster) {
     assert!(cluster.any().find_available_room(&room_type).await.unwrap().is_some());
     server.crash().await;
     assert_eq!(cluster.any().find_available_room(&room_type).await.unwrap(), None);
+}
+
+pub(super) async fn rooms_with_space_are_listed_whatever_their_server_does(cluster: &Cluster) {
+    let room_type = cluster.room_type();
+    let mut servers = Vec::new();
+    let mut rooms = Vec::new();
+    for _ in 0..3 {
+        let server = cluster.server(&room_type, 9).await;
+        let full = server.room_with(&room_type, |room| room.spec.max_players = 1).await;
+        server.join(by_id(&full)).await.unwrap();
+        let room = server.room(&room_type).await;
+        server.handle.save_snapshot(room.epoch, &snapshot(&room, 1)).await.unwrap();
+        rooms.push(room);
+        servers.push(server);
+    }
+    let draining = ServerUpdate { status: Some(ServerStatus::Draining), ..ServerUpdate::default() };
+    servers[0].handle.update_server(&servers[0].epoch, draining).await.unwrap();
+    let parked = RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() };
+    servers[1].handle.update_room(&rooms[1].room_epoch(), parked).await.unwrap();
+    let query =
+        RoomQuery { room_type: Some(room_type), has_space: Some(true), not_locked: Some(true), ..RoomQuery::default() };
+    assert_eq!(ids(&found(cluster, query).await), ids(&rooms));
 }

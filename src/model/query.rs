@@ -35,6 +35,30 @@ impl RoomQuery {
         Self { room_type: Some(room_type), has_space, not_locked, is_private, metadata, ..Self::default() }
     }
 
+    /// Returns the conditions that both queries have, without `limit` and `offset`. It matches the rooms of both.
+    pub(crate) fn common_with(&self, other: &Self) -> Self {
+        fn common<T: PartialEq>(one: Option<T>, other: Option<&T>) -> Option<T> {
+            one.filter(|one| Some(one) == other)
+        }
+        let attributes =
+            self.metadata.entries().iter().filter(|(key, value)| other.metadata.value(key) == Some(*value));
+        Self {
+            room_type: common(self.room_type.clone(), other.room_type.as_ref()),
+            server_id: common(self.server_id.clone(), other.server_id.as_ref()),
+            has_space: common(self.has_space, other.has_space.as_ref()),
+            not_locked: common(self.not_locked, other.not_locked.as_ref()),
+            is_private: common(self.is_private, other.is_private.as_ref()),
+            metadata: attributes.map(|(key, value)| (key.clone(), value.clone())).collect(),
+            limit: None,
+            offset: None,
+        }
+    }
+
+    /// Applies `offset` and `limit`.
+    pub(crate) fn page_of<T>(&self, all: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+        all.into_iter().skip(self.offset.unwrap_or(0)).take(self.limit.unwrap_or(usize::MAX))
+    }
+
     /// Whether a room matches the filter, ignoring `limit` and `offset`.
     pub fn matches(&self, room: &RoomRegistration) -> bool {
         self.room_type.as_ref().is_none_or(|wanted| *wanted == room.room_type)

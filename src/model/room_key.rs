@@ -53,6 +53,11 @@ impl RoomId {
             .map_or_else(|| Self::new(text), |(name, key)| Self::named(name, key))
     }
 
+    /// Whether the id has the form of one whose key is encoded.
+    pub(crate) fn has_encoded_key(&self) -> bool {
+        self.as_str().rsplit_once(':').is_some_and(|(_, key)| key.starts_with(ENCODED))
+    }
+
     /// The inverse of [`named`](Self::named): returns the registered type and the key, or `None` for any other id.
     pub(crate) fn type_and_key(&self) -> Option<(RoomType, String)> {
         let (name, key) = self.as_str().rsplit_once(':')?;

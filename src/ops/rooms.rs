@@ -8,20 +8,21 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use icu_normalizer::ComposingNormalizerBorrowed;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
 
 use super::{OpsState, failure};
 use crate::{
-    adapter::{AdapterResult, Consistency, DistributedAdapter},
-    model::{PlayerId, RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerId},
-    util::gather::Gather,
+    adapter::{AdapterResult, Backend, Consistency},
+    model::{IdSearch, PlayerId, RoomFilter, RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerId},
+    util::{gather::Gather, task::try_join_all},
 };
 
 /// How long to wait for a room's live state; the operators' page asks every second.
 const LIVE_STATE_MAX: Duration = Duration::from_secs(1);
+/// How many rooms one request may name by their ids.
+const IDS_MAX: usize = 200;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -29,33 +30,31 @@ pub(super) struct RoomsQuery {
     r#type: Option<RoomType>,
     server: Option<ServerId>,
     player: Option<PlayerId>,
-    /// Filters for rooms whose id or key contains this text in any case, or that have a player with this id.
+    /// Filters for the rooms with these ids, which are separated by line feeds.
+    ids: Option<String>,
+    /// Filters for the room with this id or `TYPE:KEY`, or else for those whose id or key contains this text in any
+    /// case; and for rooms that have a player with this id.
     search: Option<String>,
     /// Filters for sleeping rooms if `true`, and excludes them if `false`.
     asleep: Option<bool>,
+    /// The same for rooms that have no owner after a failed restore.
+    failed: Option<bool>,
     limit: Option<usize>,
     offset: Option<usize>,
 }
 
 pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<RoomsQuery>, QueryRejection>) -> Response {
-    let RoomsQuery { r#type, server, player, search, asleep, limit, offset } = match query {
+    let asked = match query {
         Ok(Query(query)) => query,
         Err(rejection) => return failure(StatusCode::BAD_REQUEST, rejection.body_text()),
     };
-    let mut query = RoomQuery { room_type: r#type, server_id: server, limit, offset, ..RoomQuery::default() };
-    let is_filtered = player.is_some() || search.is_some() || asleep.is_some();
-    if is_filtered {
-        // The registry lacks these filters, so read all rooms and paginate here.
-        query.limit = None;
-        query.offset = None;
-    }
+    let ids = match asked.ids.as_deref().map(parse_ids).transpose() {
+        Ok(ids) => ids,
+        Err(problem) => return failure(StatusCode::BAD_REQUEST, problem),
+    };
     state.manager.adapter().fetch_batch().await;
-    match find_rooms(state.manager.adapter().as_ref(), &query, player, search.as_deref()).await {
-        Ok(mut rooms) => {
-            if is_filtered {
-                rooms.retain(|room| asleep.is_none_or(|wanted| wanted == room.is_asleep()));
-                rooms = rooms.into_iter().skip(offset.unwrap_or(0)).take(limit.unwrap_or(usize::MAX)).collect();
-            }
+    match find_rooms(state.manager.adapter().as_ref(), asked, ids).await {
+        Ok(rooms) => {
             let running =
                 rooms.iter().filter_map(|room| Some((room.room_id.to_string(), stats_of(&state, &room.room_id)?)));
             let figures: Map<String, Value> = running.gather();
@@ -66,61 +65,79 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
     }
 }
 
-/// Reads the rooms that match `query` and both filters, oldest first.
-async fn find_rooms(
-    adapter: &dyn DistributedAdapter,
-    query: &RoomQuery,
-    player: Option<PlayerId>,
-    search: Option<&str>,
-) -> AdapterResult<Vec<RoomRegistration>> {
-    let mut rooms = match player {
-        Some(player_id) => read_rooms_of(adapter, query, player_id).await?,
-        None => read_rooms(adapter, query).await?,
-    };
-    if let Some(text) = search {
-        let seated = ids_of_rooms(adapter, PlayerId::new(text).ok()).await?;
-        let lowercase = text.to_lowercase();
-        rooms.retain(|room| mentions(room, &lowercase) || seated.contains(&room.room_id));
+fn parse_ids(lines: &str) -> Result<BTreeSet<RoomId>, String> {
+    if lines.lines().count() > IDS_MAX {
+        return Err(format!("ids: at most {IDS_MAX} are allowed"));
     }
-    Ok(rooms)
+    lines.lines().map(|line| RoomId::new(line).map_err(|error| format!("ids: {error}"))).collect()
 }
 
-/// Reads only the rooms in which this player has a seat.
-async fn read_rooms_of(
-    adapter: &dyn DistributedAdapter,
-    query: &RoomQuery,
-    player_id: PlayerId,
+/// Reads a page of the rooms that match, oldest first. It looks rooms up by their ids where it can.
+async fn find_rooms(
+    adapter: &Backend,
+    asked: RoomsQuery,
+    mut ids: Option<BTreeSet<RoomId>>,
 ) -> AdapterResult<Vec<RoomRegistration>> {
-    let mut rooms = Vec::new();
-    for room_id in ids_of_rooms(adapter, Some(player_id)).await? {
-        rooms.extend(adapter.room(&room_id, Consistency::Local).await?);
+    let RoomsQuery { r#type, server, player, search, asleep, failed, limit, offset, .. } = asked;
+    let query = RoomQuery { room_type: r#type, server_id: server, limit, offset, ..RoomQuery::default() };
+    let mut filter = RoomFilter { is_asleep: asleep, has_failed: failed, search: None };
+    if player.is_some() {
+        let mut seated = ids_of_rooms(adapter, player).await?;
+        seated.retain(|room_id| ids.as_ref().is_none_or(|ids| ids.contains(room_id)));
+        ids = Some(seated);
     }
+    if let Some(text) = search {
+        let seated = ids_of_rooms(adapter, PlayerId::new(&text).ok()).await?;
+        if let (None, Ok((first, mut meant))) = (&ids, RoomId::meanings(&text)) {
+            meant.push(first);
+            let rooms = look_up(adapter, &query, &filter, &meant.iter().chain(&seated).cloned().gather()).await?;
+            if rooms.iter().any(|room| meant.contains(&room.room_id)) {
+                return Ok(query.page_of(rooms).collect());
+            }
+        }
+        filter.search = Some(IdSearch::new(&text, seated));
+    }
+    match ids {
+        Some(ids) => Ok(query.page_of(look_up(adapter, &query, &filter, &ids).await?).collect()),
+        None => read_rooms(adapter, &query, &filter).await,
+    }
+}
+
+/// Reads only these rooms, and returns all that match, oldest first.
+async fn look_up(
+    adapter: &Backend,
+    query: &RoomQuery,
+    filter: &RoomFilter,
+    ids: &BTreeSet<RoomId>,
+) -> AdapterResult<Vec<RoomRegistration>> {
+    let reads: Vec<_> = ids.iter().map(|room_id| adapter.room(room_id, Consistency::Local)).collect();
+    let mut rooms: Vec<_> = try_join_all(reads).await?.into_iter().flatten().collect();
     rooms.retain(|room| {
         query.room_type.as_ref().is_none_or(|name| room.room_type.defined() == name.defined())
             && (query.server_id.is_none() || room.server_id == query.server_id)
+            && filter.matches(room)
     });
     rooms.sort_by_key(|room| room.created_at);
     Ok(rooms)
 }
 
-async fn ids_of_rooms(adapter: &dyn DistributedAdapter, player: Option<PlayerId>) -> AdapterResult<BTreeSet<RoomId>> {
+async fn ids_of_rooms(adapter: &Backend, player: Option<PlayerId>) -> AdapterResult<BTreeSet<RoomId>> {
     let Some((registry, player_id)) = adapter.internal().zip(player) else { return Ok(BTreeSet::new()) };
     Ok(registry.rooms_of_player(&player_id).await?.into_iter().collect())
 }
 
 /// Reads the rooms that match `query`, oldest first. Its type also matches the private, single and named rooms of that
 /// name, whether or not a server runs them.
-async fn read_rooms(adapter: &dyn DistributedAdapter, query: &RoomQuery) -> AdapterResult<Vec<RoomRegistration>> {
-    let Some(name) = &query.room_type else { return adapter.rooms(query, Consistency::Local).await };
-    let skipped = query.offset.unwrap_or(0);
+async fn read_rooms(adapter: &Backend, query: &RoomQuery, filter: &RoomFilter) -> AdapterResult<Vec<RoomRegistration>> {
+    let Some(name) = &query.room_type else { return adapter.filtered_rooms(query, filter).await };
     let mut rooms = Vec::new();
-    let limit = query.limit.map(|limit| limit.saturating_add(skipped));
+    let limit = query.limit.map(|limit| limit.saturating_add(query.offset.unwrap_or(0)));
     for form in name.registered_forms() {
         let of_form = RoomQuery { room_type: Some(form), limit, offset: None, ..query.clone() };
-        rooms.extend(adapter.rooms(&of_form, Consistency::Local).await?);
+        rooms.extend(adapter.filtered_rooms(&of_form, filter).await?);
     }
     rooms.sort_by_key(|room| room.created_at);
-    Ok(rooms.into_iter().take(limit.unwrap_or(usize::MAX)).skip(skipped).collect())
+    Ok(query.page_of(rooms).collect())
 }
 
 #[derive(Debug, Deserialize)]
@@ -224,11 +241,4 @@ fn shown(state: &OpsState, mut room: RoomRegistration) -> ShownRoom {
 
 fn key_of(room: &RoomRegistration) -> Option<String> {
     (room.room_type.kind() == RoomKind::Named).then(|| room.room_id.type_and_key())?.map(|(_, key)| key)
-}
-
-fn mentions(room: &RoomRegistration, lowercase: &str) -> bool {
-    let typed = || key_of(room).map(|key| format!("{}:{key}", room.room_type.defined()));
-    let normalized = || ComposingNormalizerBorrowed::new_nfc().normalize(lowercase);
-    room.room_id.as_str().to_lowercase().contains(lowercase)
-        || typed().is_some_and(|typed| typed.to_lowercase().contains(&*normalized()))
 }

@@ -11,7 +11,7 @@ pub(super) const ROUTES: [(&str, &str); 14] = [
     ),
     (
         "GET /rooms",
-        "Rooms; parameters `type`, `server`, `player`, `search`, `asleep`, `limit`, `offset`. `search` is a part of a room's id or key in any case, or a player's whole id. `type` includes private, single and named rooms, even if no server runs it. Each room has `isAsleep`, its `definedType` without internal suffixes, and a `kind`: `ordinary`, `private`, `single`, `named`, `match` or `queue`. A named one has its `key`. `stats` has `tickMs` and `stateBytes` by room id, for the rooms that this node runs",
+        "Rooms; parameters `type`, `server`, `player`, `ids`, `search`, `asleep`, `failed`, `limit`, `offset`. `ids` has up to 200 room ids, separated by line feeds. `search` finds the room with this id or `TYPE:KEY`, or else all with this text in their id or key, in any case; and the rooms of a player with this whole id. `failed=true` selects rooms that have no server after a failed restore. `type` includes private, single and named rooms, even if no server runs it. Each room has `isAsleep`, its `definedType` without internal suffixes, and a `kind`: `ordinary`, `private`, `single`, `named`, `match` or `queue`. A named one has its `key`. `stats` has `tickMs` and `stateBytes` by room id, for the rooms that this node runs",
     ),
     (
         "GET /rooms/{room}",

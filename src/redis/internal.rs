@@ -24,8 +24,8 @@ use crate::{
     clock::{Clock, ClockReading},
     health::{HealthProblem, ProblemKind},
     model::{
-        DistributedEvent, Epoch, NewRoom, NodeId, OrphanClaim, PlayerId, RoomEpoch, RoomId, RoomRegistration, RoomType,
-        SavedLogins, Seat, SeatId, ServerEpoch, ServerId, ServerRegistration, Sleep,
+        DistributedEvent, Epoch, NewRoom, NodeId, OrphanClaim, PlayerId, RoomEpoch, RoomFilter, RoomId, RoomQuery,
+        RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch, ServerId, ServerRegistration, Sleep,
     },
     registry::{
         BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, NewEndings, Rejection, RoomDetails,
@@ -306,6 +306,9 @@ impl InternalRegistry for Core {
             _consistency: Consistency,
         ) -> AdapterResult<Vec<(RoomId, SeatId)>> {
             self.read_held(address_hash, room_type).await
+        },
+        async fn filtered_rooms(&self, query: &RoomQuery, filter: &RoomFilter) -> AdapterResult<Vec<RoomRegistration>> {
+            self.rooms(query, filter).await
         },
         async fn rooms_of_player(&self, player_id: &PlayerId) -> AdapterResult<Vec<RoomId>> {
             self.read_rooms_of_player(player_id).await

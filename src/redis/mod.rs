@@ -38,6 +38,7 @@ pub(crate) mod growth;
 mod internal;
 mod keys;
 mod link;
+mod listing;
 mod locks;
 mod names;
 mod options;
@@ -95,9 +96,9 @@ use crate::{
     health::ProblemKind,
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
-        Revision, RoomClaim, RoomEpoch, RoomId, RoomKind, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot,
-        RoomType, RoomTypeSpec, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatRelease, SeatRequest,
-        ServerEpoch, ServerId, ServerRegistration, ServerUpdate,
+        Revision, RoomClaim, RoomEpoch, RoomFilter, RoomId, RoomKind, RoomOffer, RoomQuery, RoomRegistration,
+        RoomSnapshot, RoomType, RoomTypeSpec, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatRelease,
+        SeatRequest, ServerEpoch, ServerId, ServerRegistration, ServerUpdate,
     },
     util::{boxed::boxed, task::spawn},
 };
@@ -209,7 +210,7 @@ impl RedisAdapter {
     async fn warn_of_rooms_left_on_raft(&self) {
         let Some(data_dir) = self.core.data_dir.as_ref().filter(|data_dir| data_dir.has_raft_data) else { return };
         let any_room = RoomQuery { limit: Some(1), ..RoomQuery::default() };
-        if self.core.rooms(&any_room).await.is_ok_and(|rooms| rooms.is_empty()) {
+        if self.core.rooms(&any_room, &RoomFilter::default()).await.is_ok_and(|rooms| rooms.is_empty()) {
             tracing::warn!(
                 folder = %data_dir.path.display(),
                 "Redis has no rooms, but the data directory has the files of a Raft node. If its rooms were never copied, \
@@ -370,7 +371,7 @@ impl DistributedAdapter for RedisAdapter {
             self.core.room(room_id).await
         },
         async fn rooms(&self, query: &RoomQuery, _consistency: Consistency) -> AdapterResult<Vec<RoomRegistration>> {
-            self.core.rooms(query).await
+            self.core.rooms(query, &RoomFilter::default()).await
         },
         async fn players(&self, room_id: &RoomId) -> AdapterResult<Vec<PlayerId>> {
             self.core.players(room_id).await

@@ -7,7 +7,8 @@ use super::{
     records::{Room, RoomNumber},
 };
 use crate::model::{
-    Metadata, PlayerId, RoomId, RoomQuery, RoomRegistration, RoomType, Seat, SeatId, ServerId, ServerRegistration,
+    Metadata, PlayerId, RoomFilter, RoomId, RoomQuery, RoomRegistration, RoomType, Seat, SeatId, ServerId,
+    ServerRegistration,
 };
 
 impl Registry {
@@ -58,11 +59,12 @@ impl Registry {
 
     /// Returns the rooms that match `query`, oldest first. A filter by server or type uses an index.
     pub fn rooms(&self, query: &RoomQuery) -> Vec<RoomRegistration> {
-        let passes = |room: &&Room| query.matches(&room.registration);
-        let skipped = query.offset.unwrap_or(0);
-        let limit = query.limit.unwrap_or(usize::MAX);
-        let picked = self.candidates(query).filter(passes).skip(skipped).take(limit);
-        picked.map(|room| room.registration.clone()).collect()
+        self.filtered_rooms(query, &RoomFilter::default())
+    }
+
+    pub(crate) fn filtered_rooms(&self, query: &RoomQuery, filter: &RoomFilter) -> Vec<RoomRegistration> {
+        let records = self.candidates(query, filter).map(|room| &room.registration);
+        query.page_of(records.filter(|room| query.matches(room) && filter.matches(room))).cloned().collect()
     }
 
     /// Returns the rooms offered to `server_id`, oldest first.
@@ -71,22 +73,28 @@ impl Registry {
         offered.into_iter().flat_map(|numbers| self.numbered(numbers)).map(|room| room.registration.clone()).collect()
     }
 
-    fn candidates(&self, query: &RoomQuery) -> Box<dyn Iterator<Item = &Room> + '_> {
+    fn candidates(&self, query: &RoomQuery, filter: &RoomFilter) -> Box<dyn Iterator<Item = &Room> + '_> {
+        if filter.has_failed == Some(true) {
+            let ownerless = self.types.values().flat_map(|of| [&of.orphaned, &of.lost, &of.parked, &of.failed]);
+            return self.oldest_first(ownerless.flatten().map(|(_, number)| number).collect());
+        }
         let of_server = query.server_id.as_ref().map(|id| self.servers.get(id).map(|server| &server.rooms));
-        // Public listings use the `awake` index, so that sleeping rooms are not scanned.
-        let is_public = query.is_private == Some(false);
+        let is_awake = filter.excludes_sleepers(query);
         let of_type = query.room_type.as_ref().map(|room_type| {
-            self.types.get(room_type).map(|of_type| if is_public { &of_type.awake } else { &of_type.all })
+            self.types.get(room_type).map(|of_type| if is_awake { &of_type.awake } else { &of_type.all })
         });
         match of_server.or(of_type) {
             Some(numbers) => Box::new(numbers.into_iter().flat_map(|numbers| self.numbered(numbers))),
-            None if is_public && self.sleeping_room_count() > 0 => {
-                let mut awake: Vec<&RoomNumber> = self.types.values().flat_map(|of_type| &of_type.awake).collect();
-                awake.sort_unstable();
-                Box::new(awake.into_iter().filter_map(|number| self.rooms.get(number).map(|room| &**room)))
+            None if is_awake && self.sleeping_room_count() > 0 => {
+                self.oldest_first(self.types.values().flat_map(|of_type| &of_type.awake).collect())
             }
             None => Box::new(self.rooms.values().map(|room| &**room)),
         }
+    }
+
+    fn oldest_first<'a>(&'a self, mut numbers: Vec<&'a RoomNumber>) -> Box<dyn Iterator<Item = &'a Room> + 'a> {
+        numbers.sort_unstable();
+        Box::new(numbers.into_iter().filter_map(|number| self.rooms.get(number).map(|room| &**room)))
     }
 
     fn numbered<'a>(&'a self, numbers: &'a OrdSet<RoomNumber>) -> impl Iterator<Item = &'a Room> {

@@ -15,6 +15,7 @@ mod handles;
 mod idle_rooms;
 mod last_saves;
 mod library_calls;
+mod lists;
 mod nodes;
 mod paused_names;
 mod proxies;

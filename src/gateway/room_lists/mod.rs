@@ -147,8 +147,8 @@ async fn update(manager: &DistributedRoomManager, lists: Vec<List>) -> Option<Du
         _ if !manager.is_serving() => return None,
         [] => return Some(Duration::ZERO),
         [only] => RoomQuery { limit: Some(ROOMS_MAX), ..RoomQuery::clone(&only.query) },
-        [first, ..] => {
-            RoomQuery { room_type: first.query.room_type.clone(), is_private: Some(false), ..RoomQuery::default() }
+        [first, others @ ..] => {
+            others.iter().fold(RoomQuery::clone(&first.query), |common, list| common.common_with(&list.query))
         }
     };
     counter!("roomraft_gateway_list_reads_total").increment(1);

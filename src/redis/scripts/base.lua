@@ -85,12 +85,20 @@ local function has_end_marks(clock)
   return clock == '' or string.sub(clock, 1, 2) == '00' or string.sub(clock, 1, 1) == '+'
 end
 
--- Replaces a shard's clock, which was `clock`.
-local function set_shard_clock(clock, is_indexed, digits)
+-- Begins the clock of a shard whose indexes of rooms with space are kept up to date too: see `space.lua`.
+local SPACE_MARK = '0000'
+
+local function has_space_mark(clock)
+  return clock and string.sub(clock, 1, #SPACE_MARK) == SPACE_MARK
+end
+
+-- Replaces a shard's clock, which was `clock`. Without `marks`, it keeps those that it has.
+local function set_shard_clock(clock, digits, marks)
   if not has_end_marks(clock) then
     redis.call('HSET', base .. 'ended', 'any', clock)
   end
-  redis.call('SET', base .. 'clock', (is_indexed and '00' or '+') .. digits)
+  marks = marks or has_space_mark(clock) and SPACE_MARK or is_marked(clock) and '00' or '+'
+  redis.call('SET', base .. 'clock', marks .. digits)
 end
 
 -- The number of this call, used for epochs, room numbers and the revisions of events. It only grows, even after
@@ -109,7 +117,7 @@ local function stamp()
     reserved = shared and stamped + (#ARGV - 3) / 2 or stamped
     local digits = shared and text(reserved) or stamp_text
     if call.shard then
-      set_shard_clock(clock, is_marked(clock), digits)
+      set_shard_clock(clock, digits)
     else
       redis.call('SET', base .. 'clock', digits)
     end

@@ -139,8 +139,8 @@ script!(
 );
 script!(ROOMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "room_ops", "recovery");
 script!(CLAIMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "claim_ops");
-script!(COPIES, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "sleep_rules", "shard_servers");
-script!(READS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "sleep_rules", "shard_reads");
+script!(COPIES, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "sleep_rules", "space", "shard_servers");
+script!(READS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "sleep_rules", "space", "shard_reads");
 script!(SERVERS, even if full, "base", "servers");
 script!(BACKLOG, even if full, "base", "backlog");
 script!(CLOCK, even if full, "base", "clock");

@@ -8,6 +8,8 @@
 --   wakes             zset    those of them that have a timer, by its time
 --   of:REG            zset    the rooms that a registration (SERVER@EPOCH) owns
 --   open, open:REG    zset    those of them that take players
+--   space             zset    unlocked rooms with an owner and a free seat, by number: see `space.lua`
+--   locked_space      zset    the same for locked rooms
 --   orphaned, parked  zset    rooms without an owner, by the time when they became so
 --   failed            zset    rooms that several servers could not restore
 --   retries           zset    failed rooms, by the time of their retry
@@ -59,6 +61,11 @@ end
 
 local function has_space(room)
   return tonumber(room.seats) < tonumber(room.max)
+end
+
+-- Which of `space` and `locked_space` has the room, if any.
+local function space_index(room)
+  return room.owner and has_space(room) and (room.locked == '1' and 'locked_space' or 'space') or nil
 end
 
 -- Whether a room that has an owner takes players.
@@ -123,8 +130,11 @@ end
 local function place_of(room)
   local place, number, standing = { rooms = room.number }, room.number, room.standing
   if room.owner then
-    local reg = registration(room.owner, room.reg)
+    local reg, space = registration(room.owner, room.reg), space_index(room)
     place['of:' .. reg] = number
+    if space then
+      place[space] = number
+    end
     if standing == 'open' then
       place['open'] = number
       place['open:' .. reg] = number
@@ -211,7 +221,14 @@ end
 -- Adds to a room's numbers of seats and players. That can only open or close it, so most of `change_room` is not needed.
 local function count_seats(room, seats, players)
   local before, reg = room.standing, room.owner and registration(room.owner, room.reg)
+  local space_before = space_index(room)
   room.seats, room.players = text(room.seats + seats), text(room.players + players)
+  local space = space_index(room)
+  if space and not space_before then
+    redis.call('ZADD', base .. space, room.number, member_of(room))
+  elseif space_before and not space then
+    redis.call('ZREM', base .. space_before, member_of(room))
+  end
   if reg then
     room.standing = is_open(room) and 'open' or 'closed'
     change_load(reg, seats, players)
@@ -273,7 +290,7 @@ local function remove_room(room)
   note_unused(room.id)
 end
 
--- How many rooms one call adds to the index of attributes: heartbeats wait while it runs.
+-- How many rooms one call adds to an index that is rebuilt: heartbeats wait while it runs.
 local INDEXED_CHUNK = 250
 
 -- Does one step of rebuilding the index of attributes, if it needs that.
@@ -285,7 +302,7 @@ local function repair_attributes()
   if not (is_marked(clock) and after) then
     after = '0'
     redis.call('DEL', ATTRIBUTES, base .. 'indexing')
-    set_shard_clock(clock or '', true, text(tonumber(clock or '0')))
+    set_shard_clock(clock or '', text(tonumber(clock or '0')), '00')
   end
   local members = redis.call('ZRANGEBYSCORE', base .. 'open', '(' .. after, '+inf', 'LIMIT', 0, INDEXED_CHUNK)
   for _, member in ipairs(members) do

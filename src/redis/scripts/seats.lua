@@ -105,6 +105,10 @@ local function limit_seats(room, max, changes)
   return changes
 end
 
+local function shrink(room) -- rare
+  change_room(room, limit_seats(room, room.shrinks_to, {}))
+end
+
 -- Frees a seat. If a player had joined, it has left the room now.
 local function free_seat(room, seat_id, seat)
   if seat.state ~= 'h' then
@@ -112,8 +116,7 @@ local function free_seat(room, seat_id, seat)
   end
   put_seat(room, seat_id, seat, nil)
   if room.shrinks_to then
-    write_hash(room_key(room.id), room, limit_seats(room, room.shrinks_to, {}))
-    count_seats(room, 0, 0)
+    shrink(room)
   end
 end
 

@@ -9,6 +9,13 @@ local function room()
   return { 'OK', record(found or {}) }
 end
 
+local function records_of(list)
+  for i, found in ipairs(list) do
+    list[i] = record(found)
+  end
+  return list
+end
+
 -- The oldest room that accepts players, in any of these indexes of open rooms.
 local function oldest_in(names)
   while true do
@@ -40,16 +47,10 @@ local function oldest_open()
     end
     list[#list + 1] = oldest_in(names)
   end
-  for i, found in ipairs(list) do
-    list[i] = record(found)
-  end
-  return { 'OK', list }
+  return { 'OK', records_of(list) }
 end
 
-local function index()
-  if not call.server then
-    return call.asleep and 'asleep' or 'rooms'
-  end
+local function index_of_server()
   local copy = server_copy(call.server)
   local reg = registration(call.server, copy.epoch or '0')
   if not call.offered and copy.epoch and copy.status ~= 'offline' then
@@ -79,21 +80,91 @@ local function hide_lost_snapshots(list)
   end
 end
 
--- A chunk of rooms, oldest first: those of the shard that are awake or asleep, those of a server, or offered to a server.
-local function rooms()
-  local after = call.after and ('(' .. call.after) or '-inf'
-  local members = redis.call('ZRANGEBYSCORE', base .. index(), after, '+inf', 'LIMIT', 0, call.limit)
-  local list, records = {}, {}
-  for i, member in ipairs(members) do
-    list[i] = read_room(id_of(member))
+local function chunk_of(index)
+  return redis.call('ZRANGEBYSCORE', base .. index, '(' .. (call.after or '-1'), '+inf', 'LIMIT', 0, call.limit)
+end
+
+-- The indexes of rooms without an owner are ordered by time, so each chunk reads them whole, up to this size.
+local OWNERLESS_MAX = 1000
+
+-- A chunk of the awake rooms that have no owner or are in one of these indexes; nil if too many have no owner.
+local function chunk_with_ownerless(indexes)
+  local left, after, is_found = OWNERLESS_MAX, tonumber(call.after or '-1'), {}
+  for _, index in ipairs({ 'orphaned', 'parked', 'failed', 'lost' }) do
+    local count = redis.call('ZCARD', base .. index)
+    left = left - count
+    if left < 0 then
+      return nil
+    end
+    for _, member in ipairs(count > 0 and redis.call('ZRANGE', base .. index, 0, count - 1) or {}) do
+      is_found[member] = tonumber(string.sub(member, 1, 16)) > after or nil
+    end
   end
+  for _, index in ipairs(indexes) do
+    for _, member in ipairs(chunk_of(index)) do
+      is_found[member] = true
+    end
+  end
+  local members = {}
+  for member in pairs(is_found) do
+    members[#members + 1] = member
+  end
+  table.sort(members)
+  return { unpack(members, 1, math.min(#members, call.limit)) }
+end
+
+local SPACE_INDEXES = { space = { 'space', 'locked_space' }, unlocked_space = { 'space' } }
+
+-- Up to `call.limit` members after the room number `call.after`, oldest first. They are those of a server, or offered to
+-- it, or else include those that `call.among` names: see `Among` in `listing.rs`.
+local function next_members()
+  if call.server then
+    return chunk_of(index_of_server())
+  elseif call.among == 'asleep' then
+    return chunk_of('asleep')
+  end
+  local space = SPACE_INDEXES[call.among]
+  local indexes = call.among == 'ownerless' and {} or space and is_space_indexed() and space
+  return indexes and chunk_with_ownerless(indexes) or chunk_of('rooms')
+end
+
+-- The next call's `after`; empty at the end.
+local function cursor_of(members)
+  return #members == call.limit and string.sub(members[#members], 1, 16) or ''
+end
+
+local function read_members(members)
+  local list = {}
+  for _, member in ipairs(members) do
+    local room = read_room(id_of(member))
+    if room and member_of(room) == member then
+      list[#list + 1] = room
+    else
+      -- A server of 0.1.11 may have left it there.
+      redis.call('ZREM', SPACE, member)
+      redis.call('ZREM', LOCKED_SPACE, member)
+    end
+  end
+  return list
+end
+
+local function rooms()
+  local members = next_members()
+  local list = read_members(members)
   if call.server and not call.offered then
     hide_lost_snapshots(list)
   end
-  for i = 1, #members do
-    records[i] = record(list[i])
-  end
-  return { 'OK', records }
+  return { 'OK', records_of(list), cursor_of(members) }
+end
+
+-- The same chunk without its records, from which the caller chooses some for `chosen_rooms`.
+local function room_members()
+  local members = next_members()
+  return { 'OK', members, cursor_of(members) }
+end
+
+local function chosen_rooms()
+  return { 'OK', records_of(read_members(call.members)) }
 end
 
 -- Rooms, seats, players and offers of each registration.
@@ -180,7 +251,7 @@ end
 local function tick()
   sweep_keys(500)
   ask_for_claims()
-  repair_attributes()
+  repair_indexes()
   set_audience()
   index_sleeping_rooms()
   return { 'OK', unused_names(), needs_sleep_rule(), overdue_outbox(), must_catch_up() }

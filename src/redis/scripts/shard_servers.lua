@@ -47,7 +47,7 @@ local function put()
     relist(read_room(id_of(member)))
   end
   -- A new shard need not wait for its first tick.
-  repair_attributes()
+  repair_indexes()
   return { 'OK', #members == CHUNK and text(call.from + CHUNK) or '' }
 end
 

@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use roomraft::{
     adapter::{Consistency, DistributedAdapter, EventFilter, EventItem, EventStream, MemoryAdapter, MemoryOptions},
     clock::Clock,
-    internals::internal_registry,
+    internals::{IdSearch, RoomFilter, internal_registry},
     model::{
         DistributedEvent, EventKind, EventPayload, Metadata, RoomQuery, RoomRegistration, ServerRegistration,
         ServerStatus,
@@ -252,7 +252,29 @@ async fn state(side: &mut Side) -> (String, Vec<RoomRegistration>) {
     }
     lines.extend(open.into_iter().map(|room| format!("open: {:?}", room.map(|room| side.note(&room)))));
     lines.extend(survey(side).await);
+    lines.extend(lists(side).await);
     (lines.join("\n"), open_rooms)
+}
+
+/// Names the rooms of each list that has an index of its own.
+async fn lists(side: &Side) -> Vec<String> {
+    let space = RoomQuery { has_space: Some(true), ..RoomQuery::default() };
+    let (all, any) = (RoomQuery::default, RoomFilter::default);
+    let lists = [
+        (RoomQuery { not_locked: Some(true), ..space.clone() }, any()),
+        (RoomQuery { offset: Some(1), limit: Some(2), ..space.clone() }, any()),
+        (space, any()),
+        (all(), RoomFilter { has_failed: Some(true), ..any() }),
+        (all(), RoomFilter { is_asleep: Some(false), ..any() }),
+        (all(), RoomFilter { search: Some(IdSearch::new("CHOSEN", [].into())), ..any() }),
+    ];
+    let registry = internal_registry(&*side.handles[1]).unwrap();
+    let found = try_join_all(lists.iter().map(|(query, filter)| registry.filtered_rooms(query, filter))).await.unwrap();
+    let lines = found.iter().enumerate().map(|(number, rooms)| {
+        let ids: Vec<_> = rooms.iter().map(|room| side.plain(room.room_id.as_str())).collect();
+        format!("list {number}: {ids:?}")
+    });
+    lines.collect()
 }
 
 /// Describes the rooms without an owner. Leaves out the names of failed and sleeping rooms, whose order differs.

@@ -1,4 +1,4 @@
-//! Reads and corrupts Redis's attribute index directly, bypassing the adapters.
+//! Reads and corrupts Redis's indexes of attributes and of rooms with space directly, bypassing the adapters.
 
 use roomraft::model::RoomRegistration;
 
@@ -26,9 +26,10 @@ impl Index {
     /// Corrupts the attribute index of room type `number`. By default, deletes the index. If `by_earlier_release` is
     /// set, leaves the index stale instead, as an older roomraft version does when it changes an attribute. In that
     /// case the room count stays correct, but the value of the `clock` key loses its leading zero. The zero marks the
-    /// index as valid.
+    /// index as valid. The locked rooms with space are then missing from their index too.
     pub fn spoil(&mut self, number: usize, by_earlier_release: bool) {
         let outdate = "redis.call('ZREMRANGEBYLEX', KEYS[1] .. 'attributes', '-', '(r') \
+                       redis.call('DEL', KEYS[1] .. 'locked_space') \
                        local clock = tonumber(redis.call('GET', KEYS[1] .. 'clock') or 0) \
                        redis.call('SET', KEYS[1] .. 'clock', string.format('%.0f', clock + 1))";
         self.script::<()>(
@@ -42,7 +43,17 @@ impl Index {
     pub fn check(&mut self, open_rooms: &[RoomRegistration]) -> Result<(), String> {
         let read = "return { redis.call('GET', KEYS[1] .. 'clock') or '', redis.call('ZCARD', KEYS[1] .. 'attributes'), \
                     redis.call('ZLEXCOUNT', KEYS[1] .. 'attributes', '[r', '(s') }";
+        let surplus = "for locked, index in pairs({ ['0'] = 'space', ['1'] = 'locked_space' }) do \
+                         for _, member in ipairs(redis.call('ZRANGE', KEYS[1] .. index, 0, -1)) do \
+                           local key = KEYS[1] .. 'room:' .. string.sub(member, 17) \
+                           local room = redis.call('HMGET', key, 'owner', 'locked', 'seats', 'max') \
+                           if not room[1] or room[2] ~= locked or room[3] + 0 >= room[4] + 0 then return member end \
+                         end \
+                       end";
         for number in 0..TYPES {
+            if let Some(member) = self.script::<Option<String>>(number, surplus) {
+                return Err(format!("{member} among the rooms with space"));
+            }
             let of_type: Vec<_> = open_rooms.iter().filter(|room| room.room_type == room_type(number)).collect();
             let (clock, entries, listed): (String, usize, usize) = self.script(number, read);
             let is_used = (clock.is_empty() || clock.starts_with('0')) && listed == of_type.len();

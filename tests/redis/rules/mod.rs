@@ -10,7 +10,7 @@ mod expiry;
 mod index;
 mod lossy;
 mod named;
-mod side;
+pub mod side;
 mod steps;
 mod watched;
 
