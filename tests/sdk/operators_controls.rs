@@ -92,6 +92,9 @@ async fn operator_in_chromium_finds_reads_and_selects_rooms() {
     page.run(&format!("{link}.focus()")).await.expect("a link");
     let _second = join(&node, "b", json!({ "roomId": place.room_id })).await;
     page.shows_in("#rooms", "2 of").await;
+    // The row has changed without a further search.
+    let searches = "performance.getEntriesByType('resource').filter(({ name }) => name.endsWith('red-foxes')).length";
+    assert_eq!(page.run(searches).await, Ok(json!(1)));
     assert_eq!(page.run(&format!("document.activeElement === {link}")).await, Ok(json!(true)));
     open_room(&mut page, &place).await;
     page.run("getSelection().selectAllChildren(room.querySelectorAll('dd')[1])").await.expect("its key");
@@ -108,7 +111,7 @@ async fn operator_in_chromium_finds_reads_and_selects_rooms() {
     page.until("!older.disabled", TEXT).await;
     page.click("next").await;
     page.until("rooms.rows.length === 1", TEXT).await;
-    duels[0].call("LeaveRoom", json!({})).await.expect("an empty room");
+    duels[50].call("LeaveRoom", json!({})).await.expect("an empty room");
     page.until("rooms.rows.length === 50 && newer.disabled", TEXT).await;
 }
 
