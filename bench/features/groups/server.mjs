@@ -36,9 +36,9 @@ async function* besideRooms(binary) {
   }
 }
 
-/** @param {string} binary @returns {AsyncIterable<Figure>} */
-async function* besideQueue(binary) {
-  using cluster = await Cluster.start(binary, { rooms: ["duel=sync,match_size=2"] })
+/** @param {string} binary @param {"redis"} [backend] @returns {AsyncIterable<Figure>} */
+export async function* besideQueue(binary, backend) {
+  using cluster = await Cluster.start(binary, { backend, rooms: ["duel=sync,match_size=2"] })
   const pair = [await cluster.player(), await cluster.player()]
   let waiting = 0
   for (const size of [10, 1000]) {
@@ -60,9 +60,9 @@ async function findMatch(player, code) {
   await player.join({ roomId, reservation })
 }
 
-/** @param {string} binary @returns {AsyncIterable<Figure>} */
-async function* withState(binary) {
-  using cluster = await Cluster.start(binary, { rooms: [`board=${BOARD}`, `nap=${BOARD},sleep_after_ms=1`] })
+/** @param {string} binary @param {"redis"} [backend] @returns {AsyncIterable<Figure>} */
+export async function* withState(binary, backend) {
+  using cluster = await Cluster.start(binary, { backend, rooms: [`board=${BOARD}`, `nap=${BOARD},sleep_after_ms=1`] })
   for (const size of [100, 10_000]) {
     const [board, nap] = [`board:of${size}`, `nap:of${size}`]
     for (const room of [board, nap]) await cluster.ask(room, "fill", size)

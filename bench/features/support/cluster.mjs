@@ -122,7 +122,7 @@ export class Cluster {
   /** @param {number} count @param {string[]} flags */
   async #startNodes(count, flags) {
     const [peers, gateways, ops] = await Promise.all(range(3).map(() => Promise.all(range(count).map(freeAddress))))
-    const backend = this.redis ? ["--redis-url", this.redis.url] : count > 1 ? ["--peers", peers.join()] : []
+    const backend = this.redis ? ["--redis-url", this.redis.url, "--redis-accept-no-aof"] : count > 1 ? ["--peers", peers.join()] : []
     const start = async (/** @type {number} */ node) => {
       const own = ["--server-id", `s${node}`, "--listen", peers[node], "--gateway", gateways[node], "--ops", ops[node]]
       const words = ["node", ...own, "--data-dir", `${this.workspace.folder}/s${node}`, ...backend, ...flags]
