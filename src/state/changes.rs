@@ -1,8 +1,11 @@
 //! Diffs two objects or two lists into kept, removed and added children.
 
-use std::{collections::HashMap, ops::Range};
+use std::ops::Range;
 
-use super::tape::{Node, Tape};
+use super::{
+    counterparts::{counterparts, keys},
+    tape::{Node, Tape},
+};
 
 /// The change to one child of an object or a list. The indexes point to the value's node, not to its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,34 +74,23 @@ impl<'a> Both<'a> {
     /// both removed and added.
     pub(super) fn pairs(self, children: &Children, mut report: impl FnMut(Change)) {
         let Self { old, new, .. } = self;
-        let mut before = children.old.start;
-        let mut now = children.new.start;
-        let mut keys: Option<HashMap<&'a [u8], usize>> = None;
-        while now < children.new.end {
-            if before < children.old.end && self.is_same_key(before, now) {
-                report(Change::Kept { old: before + 1, new: now + 1 });
-                before = old.after(before + 1);
-                now = new.after(now + 1);
-                continue;
-            }
-            let keys = keys.get_or_insert_with(|| places(old, before..children.old.end));
-            match keys.get(new.text(now)) {
-                Some(&place) if place >= before => {
-                    while before < place {
-                        report(Change::Removed { old: before + 1 });
-                        before = old.after(before + 1);
-                    }
-                }
-                _ => {
-                    report(Change::Added { new: now + 1 });
-                    now = new.after(now + 1);
-                }
+        let mut rest = children.clone();
+        while !rest.old.is_empty() && !rest.new.is_empty() && self.is_same_key(rest.old.start, rest.new.start) {
+            report(Change::Kept { old: rest.old.start + 1, new: rest.new.start + 1 });
+            (rest.old.start, rest.new.start) = (old.after(rest.old.start + 1), new.after(rest.new.start + 1));
+        }
+        if !rest.new.is_empty() {
+            for (key, place) in counterparts(old, new, &rest) {
+                let Some(place) = place.filter(|place| rest.old.contains(place)) else {
+                    report(Change::Added { new: key + 1 });
+                    continue;
+                };
+                keys(old, rest.old.start..place).for_each(|key| report(Change::Removed { old: key + 1 }));
+                report(Change::Kept { old: place + 1, new: key + 1 });
+                rest.old.start = old.after(place + 1);
             }
         }
-        while before < children.old.end {
-            report(Change::Removed { old: before + 1 });
-            before = old.after(before + 1);
-        }
+        keys(old, rest.old).for_each(|key| report(Change::Removed { old: key + 1 }));
     }
 
     /// Reports the changes between two lists of different lengths. The common prefix and suffix count as kept.
@@ -121,17 +113,6 @@ impl<'a> Both<'a> {
         now.iter().skip(both).map(|&new| Change::Added { new }).for_each(&mut report);
         tail.iter().zip(new_tail).map(kept).for_each(&mut report);
     }
-}
-
-/// Maps each key to its node index.
-fn places(tape: &Tape, pairs: Range<usize>) -> HashMap<&[u8], usize> {
-    let mut places = HashMap::new();
-    let mut at = pairs.start;
-    while at < pairs.end {
-        places.insert(tape.text(at), at);
-        at = tape.after(at + 1);
-    }
-    places
 }
 
 /// Returns the node indexes of a list's items.

@@ -16,8 +16,10 @@
 mod changes;
 mod compact;
 mod compact_reader;
+mod counterparts;
 mod json;
 mod lossy;
+mod order;
 mod pattern;
 mod rounding;
 mod shifts;

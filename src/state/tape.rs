@@ -91,6 +91,8 @@ pub struct Tape {
     pub(super) text: Vec<u8>,
     /// The NaNs and infinities that were written as null, with their node positions.
     pub(super) non_finite: Vec<(usize, f64)>,
+    /// Whether some keys are in another order than they were written in.
+    pub(super) is_reordered: bool,
     /// Whether serde's integers from 2^53 on are written as strings.
     pub(crate) quotes_integers: bool,
 }
@@ -117,7 +119,13 @@ impl Node {
 impl Default for Tape {
     /// A tape that holds null.
     fn default() -> Self {
-        Self { nodes: vec![Node::Null], text: Vec::new(), non_finite: Vec::new(), quotes_integers: false }
+        Self {
+            nodes: vec![Node::Null],
+            text: Vec::new(),
+            non_finite: Vec::new(),
+            is_reordered: false,
+            quotes_integers: false,
+        }
     }
 }
 
@@ -138,6 +146,7 @@ impl Tape {
         self.nodes.clear();
         self.text.clear();
         self.non_finite.clear();
+        self.is_reordered = false;
         let written = append(self).and_then(|()| {
             // Text offsets and node counts are 32-bit.
             let fits = u32::try_from(self.text.len().max(self.nodes.len())).is_ok();

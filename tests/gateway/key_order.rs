@@ -1,14 +1,16 @@
-//! A map keeps its order wherever its room goes.
+//! A map keeps its order wherever its room goes. Only a view leaves its keys where players have them.
 
 use std::{sync::Arc, time::Duration};
 
 use futures_util::StreamExt;
 use roomraft::{adapter::Consistency, game::Step, model::RoomRegistration, prelude::*};
 use test_support::{ordered_map::OrderedMap, player::Player as Client, wait::until};
+use tokio_tungstenite::tungstenite::Message;
 
 use crate::{
     backends::on_every_backend,
     cluster::{RELAY, address, builder, built, relay, relaying},
+    raw::Raw,
 };
 
 /// `Extra` has the fields that a release adds. `VERSION` is its state version.
@@ -199,4 +201,63 @@ async fn order_of_player_data_and_steps_survives_a_relay_and_a_move() {
     // It repeats the last input, which the room has saved.
     ada.send_text("[8,2]").await.expect("connected");
     assert_eq!(ada.heard("keys").await.expect("an answer"), json!(["za", "yb"]));
+}
+
+#[derive(Serialize, Deserialize)]
+struct Ranking {
+    scores: OrderedMap<u32, u32>,
+}
+
+impl Default for Ranking {
+    fn default() -> Self {
+        Self { scores: OrderedMap((0..5000).map(|player| (player, 0)).collect()) }
+    }
+}
+
+#[derive(Deserialize)]
+enum Turn {
+    LastWins,
+}
+
+impl Room for Ranking {
+    type Input = Turn;
+
+    fn on_input(&mut self, _: &mut RoomContext, _: &Player, Turn::LastWins: Turn) -> Result<(), RoomError> {
+        self.scores.0.rotate_right(1);
+        self.scores.0[0].1 += 1;
+        Ok(())
+    }
+}
+
+async fn next_binary(raw: &mut Raw) -> Vec<u8> {
+    loop {
+        if let Message::Binary(bytes) = raw.next().await.expect("a connection").expect("a message") {
+            return bytes.to_vec();
+        }
+    }
+}
+
+#[tokio::test]
+async fn key_that_moves_in_a_view_keeps_its_place_for_early_and_late_players() {
+    let [server, ..] = relaying().await;
+    server.room::<Ranking>("ranking").expect("a valid type");
+    let join = json!([0, 1, "JoinRoom", { "roomType": "ranking", "compactState": true }]);
+    let tape = |view: &Ranking| {
+        let mut tape = roomraft::internals::Tape::default();
+        tape.write(view).expect("it is JSON");
+        tape
+    };
+    let (mut early, mut late, mut unmoved) = (Raw::to(&server).await, Raw::to(&server).await, Ranking::default());
+    early.say(join.clone()).await;
+    next_binary(&mut early).await;
+    for winner in [4999, 4998] {
+        let before = tape(&unmoved);
+        unmoved.scores.0[winner].1 += 1;
+        early.say(json!([3, "RoomMessage", { "type": "lastWins" }])).await;
+        let patch = next_binary(&mut early).await;
+        assert!(patch.len() < 100, "{} bytes", patch.len());
+        assert_eq!(Some(patch), tape(&unmoved).compact_changes(&before, false));
+    }
+    late.say(join).await;
+    assert!(next_binary(&mut late).await == tape(&unmoved).to_compact(false), "the late player has another order");
 }

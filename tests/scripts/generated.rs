@@ -17,8 +17,8 @@ const OWNER: usize = 0;
 const TAKER: usize = 1;
 const STANDBY: usize = 2;
 
-/// Returns for each turn the text of the JSON patch, the state that compact patches lead to, and the input's answer.
-async fn views(release: Option<Release>, settings: &str, first_turn: u32) -> Vec<(String, Value, Value)> {
+/// Returns for each turn the JSON patch and its length, the state that compact patches lead to, and the input's answer.
+async fn views(release: Option<Release>, settings: &str, first_turn: u32) -> Vec<(Value, usize, Value, Value)> {
     let mut cluster = nodes(1, GENERATED, &format!(",patch_rate=100{settings}"), &MEMORY);
     cluster.nodes[0].program = release.map(Release::program);
     cluster.start().await;
@@ -34,8 +34,13 @@ async fn views(release: Option<Release>, settings: &str, first_turn: u32) -> Vec
     let mut views = Vec::new();
     for turn in first_turn..first_turn + 30 {
         let answer = ada.ask("change", json!(turn)).await.expect("an answer");
-        let patch = timeout(DEADLINE, patches.next()).await.expect("in time").expect("a patch");
-        views.push((patch, ada.heard("$state").await, answer));
+        let text = timeout(DEADLINE, patches.next()).await.expect("in time").expect("a patch");
+        // A view's keys have no order.
+        let mut patch: Value = serde_json::from_str(&text).expect("JSON");
+        if let Some(Value::Array(paths)) = patch[2].get_mut("nulls") {
+            paths.sort_by_key(Value::to_string);
+        }
+        views.push((patch, text.len(), ada.heard("$state").await, answer));
     }
     views
 }
