@@ -2,11 +2,9 @@
 //!
 //! Items have no ids, so they are recognised by their values. A wrong guess costs time, but never changes the result.
 
-use std::ops::Range;
-
 use super::{
     changes::{Both, Change, Children},
-    tape::{Node, Tape},
+    tape::Node,
 };
 
 /// A list's patch with fewer bytes than this is not worth a search.
@@ -18,6 +16,15 @@ const PROBES_MAX: usize = 32;
 /// All searches in a list together compare at most this many times its nodes, and `SPARE_NODES` more.
 const BUDGET_FACTOR: usize = 8;
 const SPARE_NODES: usize = 4096;
+/// A list with fewer items, or whose patch has fewer bytes, is searched only nearby.
+const FAR_ITEMS_MIN: usize = 128;
+const FAR_BYTES_MIN: usize = 1024;
+/// A far search passes this part of a list's items, and compares at most this part of its nodes.
+const FAR_PART: usize = 8;
+/// A far search gives up on a value that this many items have.
+const FAR_HITS_MAX: usize = 16;
+/// Among many items, some are alike by chance. So a far shift must hold in a sample that is this many times as long.
+const FAR_SAMPLE_FACTOR: usize = 8;
 
 /// The nodes of an item in the old and in the new tape.
 type Position = (usize, usize);
@@ -29,7 +36,10 @@ pub(super) struct CostliestPair {
     first: Option<Position>,
     /// The bytes of the cheaper of the two.
     bytes: usize,
+    /// The first of the changed items in a row that lead up to the pair.
+    run: Position,
     previous: (Position, usize),
+    previous_run: Position,
 }
 
 impl CostliestPair {
@@ -37,8 +47,11 @@ impl CostliestPair {
     #[inline]
     pub(super) fn note(&mut self, position: Position, bytes: usize) {
         let (previous, previous_bytes) = self.previous;
-        if bytes.min(previous_bytes) > self.bytes {
+        if previous_bytes == 0 {
+            self.previous_run = position;
+        } else if bytes.min(previous_bytes) > self.bytes {
             self.first = Some(previous);
+            self.run = self.previous_run;
             self.bytes = bytes.min(previous_bytes);
         }
         self.previous = (position, bytes);
@@ -70,9 +83,11 @@ impl<'a> Shifts<'a> {
     /// shifted there.
     #[inline]
     pub(super) fn suspected(both: Both<'a>, lists: Position, costliest: &CostliestPair, bytes: usize) -> Option<Self> {
-        if bytes < BYTES_MIN {
-            return None;
-        }
+        if bytes < BYTES_MIN { None } else { Self::find(both, lists, costliest, bytes) }
+    }
+
+    #[inline(never)]
+    fn find(both: Both<'a>, lists: Position, costliest: &CostliestPair, bytes: usize) -> Option<Self> {
         let children = both.children(lists.0, lists.1);
         // Numbers are not noted. A series of them shifts from its start, where some may be equal by chance.
         let position = costliest.first.or_else(|| {
@@ -83,6 +98,15 @@ impl<'a> Shifts<'a> {
         let budget = children.new.len() * BUDGET_FACTOR + SPARE_NODES;
         // A larger patch is worth a longer search: 3 items for the smallest, 50 for 10 KB.
         let mut shifts = Self { both, children, reach: bytes.isqrt() / 2, budget };
+        let items = both.old.node(lists.0).count() as usize;
+        // The pair itself may be among the new items at the list's end.
+        let run = costliest.first.map(|_| costliest.run).or((shifts.children.old.len() == items).then_some(position));
+        if items >= FAR_ITEMS_MIN
+            && bytes >= FAR_BYTES_MIN
+            && let Some(distance) = run.and_then(|run| shifts.far_shift(run, items.min(bytes) / FAR_PART))
+        {
+            return Some(Self { reach: shifts.reach.max(2 * distance), ..shifts });
+        }
         // The first of a pair may be a new item.
         let second = costliest.first.map(|(old, new)| (both.old.after(old), both.new.after(new)));
         if !shifts.has_shifted_value(position) && !second.is_some_and(|second| shifts.has_shifted_value(second)) {
@@ -92,35 +116,78 @@ impl<'a> Shifts<'a> {
         Some(Self { budget, ..shifts })
     }
 
-    /// Whether an item within reach has one of the values that changed at `position`. Items that change in place mostly
-    /// fail this test, which is much cheaper than a search.
-    fn has_shifted_value(&self, (before, now): Position) -> bool {
-        let Both { old, new, .. } = self.both;
-        let changed = (0..new.after(now) - now).filter(|place| !old.is_same_node(before + place, new, now + place));
-        changed.take(PROBES_MAX).any(|place| {
-            self.occurs_in(old, before..self.children.old.end, place, (new, now + place))
-                || self.occurs_in(new, now..self.children.new.end, place, (old, before + place))
-        })
-    }
-
-    /// Whether one of the `items` within reach of the first has the node `at` of `other` at this `place`.
-    #[inline]
-    fn occurs_in(&self, tape: &Tape, items: Range<usize>, place: usize, (other, at): (&Tape, usize)) -> bool {
-        let wanted = other.node(at);
-        let nodes = &tape.nodes[..items.end];
-        let mut item = items.start;
-        for _ in 0..self.reach {
-            item += 1 + nodes.get(item).map_or(0, |node| node.descendants());
-            let is_same = match (wanted, nodes.get(item + place)) {
-                (_, None) => break,
-                (Node::Number(one), Some(node)) => matches!(node, Node::Number(another) if one == *another),
-                _ => other.is_same_node(at, tape, item + place),
-            };
-            if is_same {
-                return true;
+    /// Returns by how many items the list has shifted at `position`, if that is within `reach`. Compares only the items
+    /// that have one of the changed values.
+    fn far_shift(&self, position: Position, reach: usize) -> Option<usize> {
+        let sample = self.sample(position);
+        let hits = self.changed_places(position).flat_map(|place| {
+            self.items_with(position, place, reach).into_iter().flat_map(|hits| hits.take(FAR_HITS_MAX))
+        });
+        let mut best = None;
+        let mut limit = sample.differences.checked_sub(sample.gain_min)?;
+        let mut budget = self.children.new.len() / FAR_PART;
+        for (distance, candidate) in hits {
+            let (differences, compared) = self.compare(candidate, sample.nodes, limit);
+            budget = budget.saturating_sub(compared);
+            if differences <= limit {
+                best = Some((distance, candidate));
+                limit = differences.saturating_sub(1);
+            }
+            if differences == 0 || budget == 0 {
+                break;
             }
         }
-        false
+        let (distance, found) = best?;
+        let differences = |position| self.compare(position, sample.nodes * FAR_SAMPLE_FACTOR, usize::MAX).0;
+        (differences(found) + sample.gain_min * FAR_SAMPLE_FACTOR / 2 <= differences(position)).then_some(distance)
+    }
+
+    /// Whether an item within reach has one of the values that changed at `position`. Items that change in place mostly
+    /// fail this test, which is much cheaper than a search.
+    fn has_shifted_value(&self, position: Position) -> bool {
+        self.changed_places(position)
+            .any(|place| self.items_with(position, place, self.reach).iter_mut().any(|hits| hits.next().is_some()))
+    }
+
+    /// The offsets of the nodes that differ within the item at `position`.
+    fn changed_places(&self, (before, now): Position) -> impl Iterator<Item = usize> {
+        let Both { old, new, .. } = self.both;
+        let is_changed = move |place: &usize| !old.is_same_node(before + place, new, now + place);
+        (0..new.after(now) - now).filter(is_changed).take(PROBES_MAX)
+    }
+
+    /// The positions within `reach` at which the node at `place` of an item is the same, each after its distance in
+    /// items: first if old items are skipped, and then if new ones are.
+    #[inline]
+    fn items_with(
+        &self,
+        (before, now): Position,
+        place: usize,
+        reach: usize,
+    ) -> [impl Iterator<Item = (usize, Position)>; 2] {
+        let Both { old, new, .. } = self.both;
+        [true, false].map(|skips_old| {
+            let (tape, mut item, end, other, at) = if skips_old {
+                (old, before, self.children.old.end, new, now + place)
+            } else {
+                (new, now, self.children.new.end, old, before + place)
+            };
+            let (nodes, wanted) = (&tape.nodes[..end], other.node(at));
+            let mut skipped = 0..reach;
+            std::iter::from_fn(move || {
+                loop {
+                    let distance = skipped.next()? + 1;
+                    item += 1 + nodes.get(item)?.descendants();
+                    let is_same = match (wanted, nodes.get(item + place)?) {
+                        (Node::Number(one), node) => matches!(node, Node::Number(another) if one == *another),
+                        _ => other.is_same_node(at, tape, item + place),
+                    };
+                    if is_same {
+                        return Some((distance, if skips_old { (item, now) } else { (before, item) }));
+                    }
+                }
+            })
+        })
     }
 
     /// Reports the changes of all items in order.

@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use proptest::{collection::vec, prelude::*};
 use serde::Serialize;
@@ -61,6 +61,67 @@ fn shifting_list_takes_at_most_half_more_bytes_than_a_map() {
         assert_as_small_as_a_map("more go than come", |tick| things(&mut (tick * 2..tick + 100), tick));
         let is_near = |id: u16, tick| (id * 61 + tick) % 307 < 100;
         assert_as_small_as_a_map("a view", |tick| things(&mut (0..1000).filter(|id| is_near(*id, tick)), tick));
+    }
+}
+
+/// Checks that a list of 5,000 takes few more bytes than a map with the same items, for each way to replace `count`.
+fn assert_far_shift_is_sent<T: Serialize>(name: &str, count: u16, item: impl Fn(u16, u16) -> T) {
+    let old: Vec<u16> = (5000..10_000).collect();
+    let without = |gone: Range<u16>| (5000..10_000 + count).filter(|id| !gone.contains(id)).collect::<Vec<_>>();
+    let ways = [
+        ("the oldest are replaced", without(5000..5000 + count)),
+        ("the newest come first", (5000 - count..10_000 - count).collect()),
+        ("more go than come", (5000 + count..10_010).collect()),
+    ];
+    for (way, new) in ways {
+        let [old, new]: [BTreeMap<_, _>; 2] =
+            [(&old, 0), (&new, 1)].map(|(ids, tick)| ids.iter().map(|id| (*id, item(*id, tick))).collect());
+        let as_list = bytes(&old.values().collect::<Vec<_>>(), &new.values().collect::<Vec<_>>());
+        assert!(as_list * 4 <= bytes(&old, &new) * 5, "{count} {name}, {way}: {as_list} bytes");
+    }
+}
+
+#[test]
+fn long_list_that_shifts_by_many_items_is_sent_as_the_shift() {
+    let random = |id: u16| u32::from(id).pow(2).wrapping_mul(2_654_435_761) % 100_000;
+    for count in [250, 600] {
+        assert_far_shift_is_sent("rows", count, |id, _| json!({ "name": format!("name {id}"), "score": random(id) }));
+        assert_far_shift_is_sent("lines", count, |id, _| format!("line {id}"));
+        assert_far_shift_is_sent("numbers", count, |id, _| random(id));
+        assert_far_shift_is_sent("things", count, |id, tick| thing(id, tick, 10));
+    }
+    assert_far_shift_is_sent("moving things", 250, |id, tick| thing(id, tick, 1));
+}
+
+#[test]
+fn far_shift_is_found_behind_other_changes() {
+    let old: Vec<_> = (0..5000).map(|id| thing(id, 0, 100)).collect();
+    let new: Vec<_> = (0..3010).chain(3260..5250).map(|id| thing(id, 1, 100)).collect();
+    assert!(bytes(&old, &new) < 250 * 30);
+}
+
+#[test]
+fn far_search_ends_with_its_reach() {
+    let [old, new] =
+        [0, 250].map(|first| tape(&(first..first + 5000).map(|id| f64::from(id).sin()).collect::<Vec<_>>()));
+    let both = Both::new(&old, &new);
+    let shifts = Shifts { both, children: both.children(0, 0), reach: 0, budget: 0 };
+    assert_eq!([249, 250].map(|reach| shifts.far_shift((1, 1), reach)), [None, Some(250)]);
+}
+
+#[test]
+fn long_list_that_changes_in_place_has_no_far_shift() {
+    let mut seed = 1_u64;
+    let mut cell = || {
+        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (seed >> 33) % 30
+    };
+    let cells = [(); 2].map(|()| tape(&(0..5000).map(|_| [cell(), cell()]).collect::<Vec<_>>()));
+    let things = [0, 1].map(|tick| tape(&(0..5000).map(|id| thing(id, tick, 1)).collect::<Vec<_>>()));
+    for [old, new] in [cells, things] {
+        let both = Both::new(&old, &new);
+        let shifts = Shifts { both, children: both.children(0, 0), reach: 0, budget: 0 };
+        assert_eq!(shifts.far_shift((1, 1), usize::MAX), None);
     }
 }
 
