@@ -3,6 +3,7 @@
 use super::{
     Room,
     definition::{Definition, DirectWriter},
+    room::has_view_for,
     saved::with_field,
 };
 use crate::{
@@ -24,6 +25,10 @@ impl<'a, R: Room> Views<'a, R> {
     /// A script reaches nothing outside its engine but the clock. A Rust view can read data that it shares with others.
     pub(super) fn change_only_in_hooks(&self) -> bool {
         self.direct.is_some()
+    }
+
+    pub(super) fn has_private(&self) -> bool {
+        self.direct.map_or_else(has_view_for::<R>, DirectWriter::has_view_for)
     }
 
     /// Writes the private view of a `player`, or the shared one.

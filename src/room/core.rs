@@ -332,6 +332,7 @@ impl RoomCore {
             log.add_seat(player.id().clone(), player.seat_id());
         }
         self.state.lock().players.insert(player.id().clone(), player);
+        self.outbox.note_audience_change();
     }
 
     pub(crate) fn was_joined(&self) -> bool {
@@ -346,6 +347,7 @@ impl RoomCore {
     pub(crate) fn remove(&self, player_id: &PlayerId) -> Option<Player> {
         let mut state = self.state.lock();
         let removed = state.players.remove(player_id)?;
+        self.outbox.note_audience_change();
         state.add_former(player_id, removed.seat_id());
         drop(state);
         if let Some(mut log) = self.outbox.recent.lock() {
@@ -404,6 +406,7 @@ impl RoomCore {
             return false;
         }
         state.spectators.insert(connection.id(), spectator);
+        self.outbox.note_audience_change();
         if connection.arrival().counts {
             let mut packet = log.as_deref().map_or_default(Log::spectator_packet);
             state.broadcasts.tell(&mut packet, LiveCounts::NEW, log.as_deref());
@@ -415,6 +418,7 @@ impl RoomCore {
     pub(crate) fn remove_spectator(&self, connection: ConnectionId) {
         let removed = self.state.lock().spectators.remove(&connection);
         if let Some(spectator) = removed {
+            self.outbox.note_audience_change();
             spectator.set_left();
         }
     }

@@ -56,6 +56,10 @@ impl DirectWriter<ScriptRoom> for Rules {
         })
     }
 
+    fn has_view_for(&self) -> bool {
+        self.has(Hook::ViewFor)
+    }
+
     fn written(&self, room: &ScriptRoom) -> Result<(ScriptRoom, Option<ScriptNotes>), RoomError> {
         room.written()
     }

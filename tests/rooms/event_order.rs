@@ -215,6 +215,23 @@ async fn large_state_is_not_diffed_for_every_message() {
     assert!(start.elapsed() < Duration::from_millis(5), "they do not wait for a patch");
 }
 
+/// Comparisons have a budget, which a look at each player would use up.
+#[tokio::test(start_paused = true)]
+async fn messages_to_one_player_are_not_delayed_by_a_large_audience() {
+    let (manager, mut ann) = quiet_room(&backend(), RoomConfig::new().max_players(201)).await;
+    let guests: Vec<Guest> = (0..200).map(|number| Guest::new(&format!("guest-{number}"))).collect();
+    for guest in &guests {
+        guest.enter(&manager).await;
+    }
+    received(&mut ann).await;
+    let start = Instant::now();
+    for number in 0..1000 {
+        say(&manager, &ann, "run", json!([Tell(ann.id.clone(), json!(number))])).await;
+        assert_eq!(ann.next_of("event").await, number);
+    }
+    assert_eq!(start.elapsed(), Duration::ZERO);
+}
+
 #[tokio::test(start_paused = true)]
 async fn pending_events_are_sent_when_the_player_leaves_or_the_room_stops() {
     for end in ["leave", "dispose", "move", "stop"] {
