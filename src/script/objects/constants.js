@@ -16,6 +16,8 @@ export class Constants {
   #aliases = new Map()
   /** @type {Map<unknown, [string, string]>} */
   #saved = new Map()
+  /** @type {Map<string, string>} The name in each note whose paths still lead to one constant. */
+  #undivided = new Map()
 
   /**
    * Freezes the constants, since a restore would undo a change.
@@ -75,12 +77,16 @@ export class Constants {
    */
   find(name, note, field) {
     const named = this.#at(name)
-    /** @type {[number?, ...string[]]} */
-    const [savedFingerprint, ...paths] = note ? JSON.parse(note) : []
+    if (!note || this.#undivided.get(note) === name) return named
+    /** @type {[number, ...string[]]} */
+    const [savedFingerprint, ...paths] = JSON.parse(note)
     // An operator may have written another name.
     if (paths[0] !== name) return named
     const found = [...new Set(paths.map((path) => this.#at(path)))].filter((part) => part !== undefined)
-    if (found.every((part) => part === named)) return named
+    if (found.every((part) => part === named)) {
+      this.#undivided.set(note, name)
+      return named
+    }
     const alike = found.filter((part) => fingerprint(part) === savedFingerprint)
     if (alike.length === 1) return alike[0]
     if (named !== undefined) {

@@ -34,6 +34,7 @@ export function sampleOf({ Class, defaults }) {
  * @param {string} name @param {Data} entry @param {Data[]} instances @param {string[]} newFields
  */
 export function addFields(name, entry, instances, newFields) {
+  if (newFields.length === 0) return false
   const lacking = instances.filter((instance) => newFields.some((field) => !Object.hasOwn(instance, field)))
   if (lacking.length === 0) return false
   const { chosen, varying } = probed(entry, newFields)

@@ -21,6 +21,8 @@ pub(in crate::script) type ClassFields = BTreeMap<String, Vec<String>>;
 #[derive(Default)]
 pub(in crate::script) struct Notes {
     kinds: Vec<String>,
+    /// The index of each of the `kinds`. Each constant with several paths has its own.
+    marks: BTreeMap<String, usize>,
     places: Vec<Value>,
     values: Vec<Value>,
     /// The neighbours that were noted last.
@@ -56,7 +58,8 @@ impl Reference {
 
 impl Notes {
     pub(in crate::script) fn mark_of(&mut self, kind: &str) -> i64 {
-        let index = self.kinds.iter().position(|known| known == kind).unwrap_or_else(|| {
+        let index = self.marks.get(kind).copied().unwrap_or_else(|| {
+            self.marks.insert(kind.to_owned(), self.kinds.len());
             self.kinds.push(kind.to_owned());
             self.kinds.len() - 1
         });

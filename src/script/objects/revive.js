@@ -3,11 +3,16 @@
 /** @typedef {Record<string, any>} Data */
 /** @typedef {{ kinds: string[], places: any[], values: any[], fields: Record<string, string[]> }} Notes */
 /**
+ * What a mark stands for. Not an array, since the engine takes those apart with an iterator, for each noted value.
+ * @typedef {{ form: string, name: string, Class?: any, instances?: Data[] }} Kind
+ */
+/**
  * @typedef {object} Script See table.js.
  * @property {Map<string, Data>} entries
  * @property {{ find(name: string, note: string | undefined, field: () => string): unknown }} named
  */
 
+const { hasOwn } = Object
 /** @type {Data} The JSON has `null` for these, or 0. */
 const SCALARS = { __proto__: null, undefined, NaN, Infinity, "-Infinity": -Infinity, "-0": -0 }
 
@@ -20,9 +25,9 @@ export function revive(state, notes, script, room) {
   if (!notes) return { counters: {}, instances: new Map() }
   const revival = new Revival(state, notes, script, room)
   // All objects exist before any is filled, since an object may refer to its owner.
-  revival.eachValue(revival.create)
-  revival.addAbsentKeys()
-  revival.eachValue(revival.fill)
+  revival.eachValue(revival.create, ({ form }) => form !== "constant")
+  if (revival.hasAbsentKeys) revival.addAbsentKeys()
+  revival.eachValue(revival.fill, ({ form }) => form !== "instance" && form !== "bare")
   return { counters: revival.counters, instances: revival.instances }
 }
 
@@ -32,40 +37,60 @@ class Revival {
   instances = new Map()
   /** @type {Map<unknown, any>} The objects that replace parsed ones. */
   made = new Map()
+  hasAbsentKeys = false
 
   /** @param {Data} state @param {Notes} notes @param {Script} [script] @param {object} [room] */
   constructor(state, notes, script, room) {
     this.notes = notes
     this.script = script
     this.room = room
-    this.kinds = notes.kinds.map((kind) => /** @type {string[]} */ (/^(\S+)(?: (.*))?$/s.exec(kind)).slice(1))
+    /** @type {Kind[]} */
+    this.kinds = notes.kinds.map((kind) => {
+      const [, form, name] = /** @type {string[]} */ (/^(\S+)(?: (.*))?$/s.exec(kind))
+      return { form, name }
+    })
     /** @type {any[]} */
     this.places = [{ state }]
-    for (let at = 0; at < notes.places.length; at += 3) this.places.push(own(this.places[notes.places[at]], notes.places[at + 1]))
+    const [places, steps] = [this.places, notes.places]
+    for (let at = 0; at < steps.length; at += 3) places.push(own(places[steps[at]], steps[at + 1]))
   }
 
-  /** @param {(place: number, key: any, mark: number, data: any) => void} visit */
-  eachValue(visit) {
-    const { values } = this.notes
-    for (let at = 0; at < values.length; at += 3 + Math.max(values[at + 2], 0)) {
-      for (let step = 0; step < values[at + 2]; step++) {
+  /**
+   * Visits the references, and the values of the wanted kinds.
+   * @param {(place: number, key: any, mark: number, data: any) => void} visit @param {(kind: Kind) => boolean} isWanted
+   */
+  eachValue(visit, isWanted) {
+    const { places, notes: { values } } = this
+    const skipped = this.kinds.map((kind) => !isWanted(kind))
+    const bound = visit.bind(this)
+    for (let at = 0, end = values.length; at < end; at += 3) {
+      const count = values[at + 2]
+      for (let step = 0; step < count; step++) {
+        const mark = values[at + 3 + step]
+        if (mark >= 0 && skipped[mark]) continue
         const key = step > 0 ? values[at + 1] + step : values[at + 1]
-        const data = own(this.places[values[at]], key)
-        if (data !== undefined) visit.call(this, values[at], key, values[at + 3 + step], data)
+        const data = own(places[values[at]], key)
+        if (data !== undefined) bound(values[at], key, mark, data)
       }
+      if (count > 0) at += count
+      else this.hasAbsentKeys = true
     }
   }
 
   /** @param {number} place @param {any} key @param {number} mark @param {any} data */
   create(place, key, mark, data) {
-    if (mark < 0 || !isObject(data)) return
-    const [form, name] = this.kinds[mark]
-    const Class = name === undefined ? undefined : this.classNamed(name, form, place, key)
-    if (form === "Map" || form === "Set") this.made.set(data, Reflect.construct(globalThis[form], [], Class ?? globalThis[form]))
+    if (mark < 0 || typeof data !== "object" || data === null) return
+    const kind = this.kinds[mark]
+    const { form, name } = kind
+    const Class = name === undefined ? undefined : (kind.Class ??= this.classNamed(name, form, place, key))
+    const isCollection = form === "Map" || form === "Set"
+    if (isCollection) this.made.set(data, Reflect.construct(globalThis[form], [], Class ?? globalThis[form]))
     else if (form === "bare") Object.setPrototypeOf(data, null)
     else if (form === "instance" && Class) Object.setPrototypeOf(data, Class.prototype)
     else return
-    if (Class) add(this.instances, name, this.made.get(data) ?? data)
+    if (!Class) return
+    if (!kind.instances) this.instances.set(name, (kind.instances = []))
+    kind.instances.push(isCollection ? this.made.get(data) : data)
   }
 
   /** @param {string} name @param {string} form @param {number} place @param {any} key */
@@ -83,7 +108,7 @@ class Revival {
     const absent = new Map()
     for (let at = 0; at < values.length; at += 3 + Math.max(values[at + 2], 0)) {
       const parent = this.places[values[at]]
-      if (values[at + 2] <= 0 && isObject(parent) && !Object.hasOwn(parent, values[at + 1])) add(absent, parent, at)
+      if (values[at + 2] <= 0 && isObject(parent) && !hasOwn(parent, values[at + 1])) add(absent, parent, at)
     }
     for (const [parent, notes] of absent) {
       const present = Object.keys(parent)
@@ -111,7 +136,7 @@ class Revival {
       if (isObject(first) && (mark % 2 === 0 ? data === null : isObject(data))) parent[key] = this.made.get(first) ?? first
       return
     }
-    const [form, name] = this.kinds[mark]
+    const { form, name } = this.kinds[mark]
     if (form in SCALARS) {
       if (data === (form === "-0" ? 0 : null)) parent[key] = SCALARS[form]
     } else if (form === "hole") {
@@ -127,7 +152,7 @@ class Revival {
     } else if (form === "counters" || form === "deep") {
       if (form === "counters") this.counters = data
       delete parent[key]
-    } else if (isObject(data) && form !== "instance" && form !== "bare") {
+    } else if (isObject(data)) {
       this.made.set(data, (parent[key] = this.build(form, name, data)))
     }
   }
@@ -138,10 +163,9 @@ class Revival {
     if (form === "Date") return new Date(data[0])
     if (form !== "Map" && form !== "Set") return Reflect.get(globalThis, form)?.from(data) ?? data
     const collection = this.made.get(data)
-    for (let index = 0; index < data.values.length; index++) {
-      if (form === "Map") Map.prototype.set.call(collection, data.keys[index], data.values[index])
-      else Set.prototype.add.call(collection, data.values[index])
-    }
+    const { keys, values } = data
+    const insert = (form === "Map" ? Map.prototype.set : Set.prototype.add).bind(collection)
+    for (let index = 0; index < values.length; index++) insert((form === "Map" ? keys : values)[index], values[index])
     for (const key in data.fields) define(collection, key, data.fields[key])
     return collection
   }
@@ -174,7 +198,7 @@ function define(object, key, value) {
 
 /** @param {any} parent @param {any} key */
 function own(parent, key) {
-  return isObject(parent) && Object.hasOwn(parent, key) ? parent[key] : undefined
+  return typeof parent === "object" && parent !== null && hasOwn(parent, key) ? parent[key] : undefined
 }
 
 /** @param {unknown} value @returns {boolean} */
