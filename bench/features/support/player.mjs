@@ -48,9 +48,9 @@ export class Player {
     return this.call("LeaveRoom")
   }
 
-  /** @param {string} type @param {unknown} [data] */
-  send(type, data) {
-    this.#socket.send(JSON.stringify([3, "RoomMessage", { type, data }]))
+  /** @param {string} type @param {unknown} [data] @param {number} [number] Makes the room acknowledge it. */
+  send(type, data, number) {
+    this.#socket.send(JSON.stringify([3, "RoomMessage", { type, data }, ...(number ? [number] : [])]))
   }
 
   /** Only one may be unanswered. @param {string} type @param {unknown} [data] */
