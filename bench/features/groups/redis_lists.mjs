@@ -8,7 +8,9 @@ const via = "WebSocket, Redis"
 
 /** @type {import("../run.mjs").Group} */
 export default async function* (binary) {
-  using cluster = await Cluster.start(binary, { backend: "redis", rooms: ["table=relay,max_players=1,auto_dispose=false"] })
+  // The rooms' first snapshots would count as a list's cost.
+  const flags = ["--snapshot-interval-ms", "600000"]
+  using cluster = await Cluster.start(binary, { backend: "redis", rooms: ["table=relay,max_players=1,auto_dispose=false"], flags })
   const ada = await cluster.player()
   const withSpace = { roomType: "table", hasSpace: true }
   const onMap = (/** @type {string} */ map) => ({ ...withSpace, metadata: { map } })
