@@ -17,7 +17,7 @@ use openraft::{
     vote::leader_id_adv::LeaderId,
 };
 use rand::RngExt;
-use tokio::time::sleep;
+use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
 use super::voter::{VoteState, Voter};
@@ -62,7 +62,8 @@ impl Elections {
         let mut tried = Instant::now();
         let mut pause = Duration::ZERO;
         loop {
-            sleep(std::mem::replace(&mut pause, CHECK_EVERY)).await;
+            let must_stand = self.voter.must_stand.notified();
+            let must_stand = timeout(std::mem::replace(&mut pause, CHECK_EVERY), must_stand).await.is_ok();
             let flush = self.log.flush_time();
             let timeouts = self.timing.current();
             let slow = is_slow(flush, &timeouts.raft);
@@ -85,6 +86,8 @@ impl Elections {
             }
             let timeout = if slow {
                 slow_disk_timeout(state.vote.committed, &timeouts.raft, flush, failed, jitter)
+            } else if must_stand && had_leader {
+                timeouts.raft.election_max
             } else {
                 election_timeout(had_leader, &timeouts.raft, jitter)
             };

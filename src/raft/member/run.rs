@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use openraft::{Raft, async_runtime::WatchReceiver};
 use tokio::{
-    sync::{oneshot, watch},
+    sync::{Notify, oneshot, watch},
     task::JoinSet,
     time::timeout,
 };
@@ -120,6 +120,7 @@ struct Running {
     tasks: JoinSet<()>,
     /// A random id of this process.
     process: u64,
+    must_stand: Arc<Notify>,
     /// Peer addresses recovered from an outdated data directory before it was discarded.
     former_peers: Vec<String>,
 }
@@ -166,6 +167,7 @@ impl Running {
             raft: raft.clone(),
             links: links.clone(),
             heartbeats: heartbeats.clone(),
+            learners: learners.clone(),
             timing: timing.clone(),
             log: storage.log(),
         };
@@ -198,6 +200,7 @@ impl Running {
             parts,
             tasks: JoinSet::from_iter([sender]),
             process: rand::random(),
+            must_stand: Arc::default(),
             former_peers: former.map_or_default(|former| former.peers),
         };
         running.endpoint.serve(Arc::new(running.service()));
@@ -224,7 +227,8 @@ impl Running {
 
     fn voter(&self) -> Voter {
         let Parts { raft, heartbeats, timing, .. } = &self.parts;
-        Voter { raft: raft.clone(), heartbeats: heartbeats.clone(), timing: timing.clone() }
+        let must_stand = Arc::clone(&self.must_stand);
+        Voter { raft: raft.clone(), heartbeats: heartbeats.clone(), timing: timing.clone(), must_stand }
     }
 
     async fn run_until_stopped(mut self, config: &RaftConfig, signals: Signals) {

@@ -4,17 +4,21 @@
 //! leader. openraft's timeout for this rule is fixed and far too long (see [`settings`](super::settings)), so this
 //! module applies the rule with the current election timeout. openraft still decides and stores each real vote.
 
+use std::sync::Arc;
+
 use openraft::{
     Instant as _, TokioInstant,
+    async_runtime::WatchReceiver,
     errors::{Fatal, RaftError},
     raft::{VoteRequest, VoteResponse},
 };
+use tokio::sync::Notify;
 
 use crate::raft::{
     heartbeats::Heartbeats,
     storage::RaftHandle,
     timing::Timing,
-    types::{LogId, TypeConfig, Vote},
+    types::{LogId, NodeNumber, TypeConfig, Vote, is_quorum},
 };
 
 type Voted = Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>>;
@@ -25,6 +29,8 @@ pub(in crate::raft) struct Voter {
     pub(in crate::raft) raft: RaftHandle,
     pub(in crate::raft) heartbeats: Heartbeats,
     pub(in crate::raft) timing: Timing,
+    /// Notified when this node need not wait for its own election timeout.
+    pub(in crate::raft) must_stand: Arc<Notify>,
 }
 
 /// A copy of openraft's voting state.
@@ -45,11 +51,22 @@ impl VoteState {
 }
 
 impl Voter {
-    /// Whether this node would vote for the candidate. Changes nothing.
+    /// Whether this node would vote for the candidate. Changes no vote.
     pub(super) async fn pre_vote(&self, request: VoteRequest<TypeConfig>) -> Voted {
         let state = self.state().await?;
         let granted = !self.has_leader(&state) && request.last_log_id >= state.last && request.vote >= state.vote;
+        // A spare that misses the leader first lacks its last saves. With its vote, this node wins without a rival.
+        let is_ahead = request.last_log_id < state.last;
+        if is_ahead && !self.has_leader(&state) && self.is_quorum_with(request.vote.leader_id.node_id) {
+            self.must_stand.notify_waiters();
+        }
         Ok(VoteResponse::new(state.vote, state.last, granted))
+    }
+
+    fn is_quorum_with(&self, other: NodeNumber) -> bool {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        is_quorum(&[metrics.id, other].into(), metrics.membership_config.get_joint_config())
     }
 
     /// Decides a real vote. In a leadership transfer, a live leader is no reason to refuse.

@@ -9,6 +9,7 @@ use tracing::{info, warn};
 use crate::{
     raft::{
         heartbeats::Heartbeats,
+        learners::Learners,
         member::elections::is_slow,
         peers::{
             links::Links,
@@ -37,6 +38,7 @@ pub(in crate::raft) struct Leadership {
     pub(in crate::raft) raft: RaftHandle,
     pub(in crate::raft) links: Links,
     pub(in crate::raft) heartbeats: Heartbeats,
+    pub(in crate::raft) learners: Learners,
     pub(in crate::raft) timing: Timing,
     pub(in crate::raft) log: LogStore,
 }
@@ -155,6 +157,8 @@ impl Leadership {
     async fn try_transfer(&self, successor: NodeNumber) -> bool {
         let own = *self.raft.node_id();
         let limit = self.transfer_timeout();
+        // The successor needs the whole log.
+        let _haste = self.learners.hurry();
         if !matches!(timeout(limit, self.raft.trigger().transfer_leader(successor)).await, Ok(Ok(()))) {
             return false;
         }

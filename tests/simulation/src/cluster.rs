@@ -131,9 +131,9 @@ impl Cluster {
         Self::with_game(seed, (3 + learners, 3), players, None)
     }
 
-    /// A cluster of three in which nobody plays or takes locks.
-    pub(crate) fn idle(seed: u64) -> Self {
-        Self::with_game(seed, (3, 3), 0, Some(Game::Chests))
+    /// A cluster of voters in which nobody plays or takes locks.
+    pub(crate) fn idle(seed: u64, voters: usize) -> Self {
+        Self::with_game(seed, (voters, voters), 0, Some(Game::Chests))
     }
 
     fn with_game(seed: u64, (nodes, voters_max): (usize, usize), players: usize, game: Option<Game>) -> Self {

@@ -61,7 +61,7 @@ pub(crate) fn run(seed: u64, scenario: Scenario) -> Outcome {
     let mut cluster = match scenario {
         Scenario::Learner => Cluster::with_learners(seed, 1, PLAYERS),
         Scenario::TwoOfFive => Cluster::new(seed, 5, PLAYERS),
-        Scenario::Idle => Cluster::idle(seed),
+        Scenario::Idle => Cluster::idle(seed, 3),
         _ => Cluster::new(seed, 3, PLAYERS),
     };
     if let Err(problem) = play(&mut cluster, scenario) {

@@ -12,6 +12,7 @@
 //! | which faults there are, and how they are drawn | `plan` |
 //! | scripted runs on wide-area networks | `layouts` |
 //! | how late learners may be | `learners` |
+//! | which voters get repeated saves later | `spares` |
 //! | how soon one connection is back after a cut | `redials` |
 //! | standbys: their faults, and nodes without them | `copies` |
 //! | fast failover: its faults, scripted runs and TCP | `witnesses`, `deaths`, `tcp` |
@@ -49,6 +50,7 @@ mod player;
 mod redials;
 mod rules;
 mod server;
+mod spares;
 mod stops;
 mod tcp;
 mod witnesses;
@@ -110,6 +112,9 @@ struct Run {
     /// Checks how late the nodes are in a cluster with learners, instead of random faults.
     #[arg(long, conflicts_with_all = ["game", "bugs", "only", "layout", "death", "bad_links", "redials", "round_trip_ms"])]
     learners: bool,
+    /// Checks the speed of repeated saves and their spares among this many voters, instead of random faults.
+    #[arg(long, value_name = "VOTERS", conflicts_with_all = ["game", "bugs", "only", "layout", "death", "bad_links", "redials", "round_trip_ms"])]
+    spares: Option<usize>,
     /// Runs this scenario of hung or slow disks instead of random faults.
     #[arg(long, conflicts_with_all = ["game", "bugs", "deployment", "stops", "learners", "only", "layout", "death", "bad_links", "redials", "round_trip_ms"])]
     disks: Option<disks::Scenario>,
@@ -163,6 +168,7 @@ fn run(options: Run) -> bool {
             _ if let Some(scenario) = options.disks => disks::run(seed, scenario),
             _ if options.stops => stops::run(seed),
             _ if options.learners => learners::run(seed),
+            _ if let Some(voters) = options.spares => spares::run(seed, voters),
             _ if options.deployment => cluster::run_deployment(seed),
             _ if let Some((game, outage)) = game.zip(each_node) => cluster::run_outages(seed, game, outage),
             _ => cluster::run(seed, game, round_trip_ms, |number| {

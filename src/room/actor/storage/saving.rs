@@ -316,8 +316,8 @@ impl RoomContext {
             loop {
                 next = match next {
                     Awaited::Verify(unsaved) => {
-                        let record = adapter.room(&core.room_id, Consistency::Local).await.map_err(RoomError::Save)?;
-                        saves.verified(unsaved, record.and_then(|record| record.snapshot_version))
+                        let recorded = recorded_version(&**adapter, core, saves.stored_version()).await;
+                        saves.verified(unsaved, recorded.map_err(RoomError::Save)?)
                     }
                     Awaited::Write(unsaved) => {
                         let write = write_new(&**adapter, core, &unsaved, &logins);
@@ -342,6 +342,19 @@ impl RoomContext {
         }
         outcome
     }
+}
+
+/// Returns the snapshot version in the room's record. A local read may lag, so it counts only if it shows `expected`.
+async fn recorded_version(
+    adapter: &dyn DistributedAdapter,
+    core: &RoomCore,
+    expected: Option<u64>,
+) -> AdapterResult<Option<u64>> {
+    let local = adapter.room(&core.room_id, Consistency::Local).await?.and_then(|record| record.snapshot_version);
+    if local == expected {
+        return Ok(local);
+    }
+    Ok(adapter.room(&core.room_id, Consistency::Linearizable).await?.and_then(|record| record.snapshot_version))
 }
 
 /// Builds a snapshot of the room. The version is assigned later.

@@ -59,6 +59,16 @@ fn learners_get_batches_but_wait_for_nothing_that_concerns_them() {
 }
 
 #[test]
+fn spares_among_three_voters_delay_no_save_and_no_election() {
+    simulate(&["run", "1", "--spares", "3"]);
+}
+
+#[test]
+fn spares_among_five_voters_delay_no_save_and_no_election() {
+    simulate(&["run", "1", "--spares", "5"]);
+}
+
+#[test]
 fn timeouts_adapt_to_latency_changes() {
     play_layout("slow-route");
 }
