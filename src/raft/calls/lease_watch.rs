@@ -146,11 +146,6 @@ impl LeaseWatch {
         self.deaths.report(server, witness, now)
     }
 
-    /// Returns the servers that are confirmed dead, whether or not they are still registered.
-    pub(in crate::raft) fn confirmed_deaths(&mut self, now: Duration) -> impl Iterator<Item = &ServerEpoch> {
-        self.deaths.known(now)
-    }
-
     /// The earliest expiry time of any lease.
     pub(in crate::raft) fn next_end(&self) -> Option<Duration> {
         self.table.next_end()

@@ -13,7 +13,6 @@ use std::{
     time::Duration,
 };
 
-use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::{
     sync::Notify,
@@ -39,8 +38,8 @@ use crate::{
 
 /// Maximum interval between lease checks.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
-/// The same on a learner, which cannot be elected.
-const LEARNER_CHECK_EVERY: Duration = Duration::from_millis(250);
+/// The same on the other nodes, which only observe the time.
+const IDLE_CHECK_EVERY: Duration = Duration::from_millis(250);
 /// Minimum interval between proposals.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// How long a heartbeat waits for the log to be applied.
@@ -128,19 +127,13 @@ impl Leases {
     /// leases during a commit, which can take long on slow disks.
     pub(in crate::raft) async fn run(self: Arc<Self>) {
         let mut proposed = JoinSet::new();
-        let mut metrics = self.raft.metrics();
         loop {
             self.leader.observe_time();
-            let is_learner = {
-                let now = metrics.borrow_and_update();
-                now.state.is_learner() && now.current_leader.is_some()
-            };
             let term = self.leader.term();
-            let awaits_election = term.is_none() && self.has_dead_server();
             let pause = match term {
                 None => {
                     self.watch.lock().step_down();
-                    if is_learner { LEARNER_CHECK_EVERY } else { CHECK_EVERY }
+                    IDLE_CHECK_EVERY
                 }
                 Some(term) => {
                     let due = self.check(term);
@@ -157,16 +150,10 @@ impl Leases {
             tokio::select! {
                 Some(_) = proposed.join_next() => {}
                 () = self.reported.notified() => {}
-                Ok(()) = metrics.changed(), if awaits_election => {}
+                () = self.leader.wait_for_term(), if term.is_none() => {}
                 () = sleep(pause) => {}
             }
         }
-    }
-
-    /// Whether a server that is confirmed dead is still registered.
-    fn has_dead_server(&self) -> bool {
-        let is_registered = |server: &ServerEpoch| self.registry.read(|registry| refusal(registry, server).is_none());
-        self.watch.lock().confirmed_deaths(self.clock.boot()).any(is_registered)
     }
 
     /// Checks the leases and deadlines, and returns the operations to propose.

@@ -29,6 +29,8 @@ pub(super) struct Sender {
     /// Callers waiting for the next round of heartbeats.
     callers: Vec<Caller>,
     urgency: Option<Urgency>,
+    /// When the first of the `callers` came.
+    asked: Instant,
     last_round: Instant,
     /// Heartbeats that await a response. Cleared when leadership changes, because round numbers then restart.
     in_flight: FuturesUnordered<BoxFuture<'static, Outcome>>,
@@ -52,7 +54,7 @@ impl Sender {
         let callers = Vec::new();
         let last_round = Instant::now();
         let in_flight = FuturesUnordered::new();
-        Self { raft, links, timing, tracker, callers, urgency: None, last_round, in_flight }
+        Self { raft, links, timing, tracker, callers, urgency: None, asked: last_round, last_round, in_flight }
     }
 
     /// Sends heartbeats whenever this node is the leader, until Raft stops.
@@ -76,6 +78,9 @@ impl Sender {
                     Err(_) => return,
                 },
                 1.. = inbox.recv_many(&mut arrived, usize::MAX) => {
+                    if self.callers.is_empty() {
+                        self.asked = Instant::now();
+                    }
                     for (urgency, caller) in arrived.drain(..) {
                         self.urgency = self.urgency.max(Some(urgency));
                         self.callers.push(caller);
@@ -90,7 +95,8 @@ impl Sender {
         let interval = self.timing.current().raft.heartbeat;
         let spacing = match self.urgency {
             None => interval,
-            Some(Urgency::Soon) => interval / 2,
+            // Most renewals of leases can then share the rounds that are due anyway.
+            Some(Urgency::Soon) => interval.min(self.asked - self.last_round + interval / 2),
             Some(Urgency::Now) if self.tracker.lock().as_ref().is_none_or(Tracker::is_idle) => Duration::ZERO,
             Some(Urgency::Now) => LOCAL_MAX.min(interval / 2),
         };
