@@ -11,6 +11,7 @@
 //! | `large` | 15 | 1,000 | |
 //! | `views` | 60 | 100 | each player sees only what is near |
 //! | `relayed` | 60 | 100 | five of eight players are relayed by another node; Colyseus runs as in `small` |
+//! | `floor` | 60 | 100 | as `small`, and the peer is a bare server that only sends as many bytes |
 //! | `script` | 60 | 100 | the binary runs `world.js`, and the peer is `small` in Rust |
 //! | `still` | 60 | 100 | `world.js` ticks, but nothing moves and nobody steers |
 //! | `board` | 3 | 5,000 | `board.js` has no ticks, and each input changes one score |
@@ -30,6 +31,7 @@
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
 mod built_in;
+mod floor;
 mod game;
 mod moves;
 mod quiet;
@@ -47,6 +49,10 @@ fn main() -> ExitCode {
     // The benchmark starts itself as each node.
     if env::args().any(|argument| argument == "--gateway") {
         game::main().expect("the node runs");
+        return ExitCode::SUCCESS;
+    }
+    if let Some(address) = env::args().skip_while(|argument| argument != "--floor").nth(1) {
+        floor::main(&address);
         return ExitCode::SUCCESS;
     }
     bench_support::run("rooms", &["--rooms", "--turns", "--seconds"], |options| {

@@ -1,7 +1,8 @@
 //! The part `moves`: 400 rooms of four without ticks, and a move a second in each.
 //!
 //! Players connect to their room's server. Those of roomraft send heartbeats as the browser client does, and those of
-//! Colyseus use its own client. Colyseus stores nothing, so all rows are compared with the same turns of it.
+//! Colyseus use its own client. Moves are compared with Colyseus and with the floor, which store nothing. Saved moves are
+//! compared with Colyseus on Redis and on etcd, whose CPU counts too.
 
 use std::{env, time::Duration};
 
@@ -17,24 +18,29 @@ use crate::{
 pub fn measure(options: &Options) -> Vec<Figure> {
     let rooms = room_count(options);
     let own = env::current_exe().expect("this program");
-    let mut rows = [
-        ("Rust", Side::Game(&own), false, Vec::new()),
-        ("a script", Side::Script("table"), false, Vec::new()),
-        ("Rust, each move saved", Side::Game(&own), true, Vec::new()),
+    let sides = [
+        ("Rust", Side::Game(&own), false),
+        ("a script", Side::Script("table"), false),
+        ("Colyseus", Side::Colyseus("table"), false),
+        ("the floor", Side::Floor, false),
+        ("Rust, saved", Side::Game(&own), true),
+        ("a script, saved", Side::Script("table"), true),
+        ("Colyseus on Redis", Side::ColyseusOnRedis, true),
+        ("Colyseus on etcd", Side::ColyseusOnEtcd, true),
     ];
     script::install(&PACKAGES);
-    let mut theirs = Vec::new();
+    let mut turns = sides.map(|_| Vec::new());
     for _ in 0..options.number("--turns", 1, 3) {
-        for (_, side, save, turns) in &mut rows {
+        for ((_, side, save), turns) in sides.iter().zip(&mut turns) {
             turns.push(play(options, *side, *save));
         }
-        theirs.push(play(options, Side::Colyseus("table"), false));
     }
-    let figures = rows.iter().map(|(name, _, _, ours)| {
-        let both = Comparison { name: &format!("{name}, {rooms} rooms"), ours, theirs: &theirs };
+    let figures = [(0, 2), (0, 3), (1, 2), (4, 6), (4, 7), (5, 6)].map(|(ours, theirs)| {
+        let name = &format!("{} beside {}, {rooms} rooms", sides[ours].0, sides[theirs].0);
+        let both = Comparison { name, ours: &turns[ours], theirs: &turns[theirs] };
         both.figure("CPU", "% of a core", |turn| turn.cores * 100.0)
     });
-    figures.collect()
+    figures.into()
 }
 
 /// The part `alone`: what the copies for a panic cost a node without a standby. The peer has a `copy_rate` of 0.

@@ -1,8 +1,13 @@
 // game.rs, board.js and table.rs on Colyseus: `node peer.mjs FOLDER PORT world|board|table`, with the packages in the folder.
+// With `redis URL…` or `etcd URL…` after that, a table saves each move.
 import { createRequire } from "node:module"
 import { pathToFileURL } from "node:url"
+import { stores } from "./stores.mjs"
 
-const { resolve } = createRequire(process.argv[2] + "/")
+const require = createRequire(process.argv[2] + "/")
+const { resolve } = require
+const [store, ...urls] = process.argv.slice(5)
+const write = store && (await stores[store](urls, require))
 // The core imports the schema package as a module. Its CommonJS build would be a second copy, with its own settings.
 const load = (name) => import(pathToFileURL(resolve(name).replace(/\.cjs$/, ".mjs")))
 const { Server, Room } = await load("@colyseus/core")
@@ -99,7 +104,10 @@ class Table extends Room {
     this.onMessage("play", ({ sessionId }) => {
       cells[++this.state.moves % cells.length]++
       scores.set(sessionId, scores.get(sessionId) + 1)
+      if (write) write(this.roomId, JSON.stringify(this.state)).then(() => this.broadcastPatch())
     })
+    // No patch may leave before its save. Without any rate, Colyseus would start a timer at 60 Hz.
+    if (write) this.patchRate = 3_600_000
   }
 
   /** @param {{ sessionId: string }} client */

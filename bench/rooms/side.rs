@@ -1,11 +1,13 @@
 //! Starts the servers and the players of one turn.
 
-use std::{path::Path, time::Duration};
+use std::{env, path::Path, process::Command, time::Duration};
 
+use bench_support::{child::Child, etcd::Etcd};
 use serde_json::{Value, json};
 use test_support::{
     ports::free_address,
     process::{Cluster, Node},
+    redis::RedisServer,
 };
 
 use crate::{
@@ -13,8 +15,16 @@ use crate::{
     turn::Turn,
 };
 
-pub const PACKAGES: [&str; 6] =
-    ["@colyseus/core@0.18", "@colyseus/ws-transport@0.18", "@colyseus/schema@5", "@colyseus/sdk@0.18", "express", "ws"];
+pub const PACKAGES: [&str; 8] = [
+    "@colyseus/core@0.18",
+    "@colyseus/ws-transport@0.18",
+    "@colyseus/schema@5",
+    "@colyseus/sdk@0.18",
+    "express",
+    "ws",
+    "ioredis",
+    "etcd3",
+];
 
 #[derive(Clone, Copy)]
 pub enum Side<'a> {
@@ -26,6 +36,12 @@ pub enum Side<'a> {
     Alone(&'a str, u32),
     /// One process, with the room of this name in `peer.mjs` as the type `world`.
     Colyseus(&'a str),
+    /// Its table, which saves each move to a Redis with two replicas. All three sync each write.
+    ColyseusOnRedis,
+    /// Its table, which saves each move to three etcd nodes.
+    ColyseusOnEtcd,
+    /// One process of `floor`.
+    Floor,
 }
 
 pub struct Players {
@@ -48,16 +64,49 @@ impl Side<'_> {
                 let room = format!("world={}/bench/rooms/{name}.js,copy_rate={copy_rate}", env!("CARGO_MANIFEST_DIR"));
                 players.on_nodes(1, |node| node.with(&["--room", &room, "--bootstrap-expect", "1"]), time)
             }
-            Self::Colyseus(name) => {
-                let address = free_address();
-                let server = script::start("peer.mjs", &[FOLDER, &address.port().to_string(), name]);
-                players.play("colyseus", vec![json!({ "address": address })], &[server.id()], time)
+            Self::Colyseus(name) => players.on_colyseus(&[name], &[], time),
+            Self::ColyseusOnRedis => {
+                let servers = replicated_redis();
+                players.on_colyseus(
+                    &["table", "redis", &servers[0].url()],
+                    &servers.each_ref().map(RedisServer::pid),
+                    time,
+                )
+            }
+            Self::ColyseusOnEtcd => {
+                let etcd = Etcd::without_driver(&[]).expect("etcd is installed");
+                players.on_colyseus(&["table", "etcd", etcd.url(0), etcd.url(1), etcd.url(2)], &etcd.processes(), time)
+            }
+            Self::Floor => {
+                let (program, address) = (env::current_exe().expect("this program"), free_address());
+                let mut server = Child::spawn(Command::new(program).args(["--floor", &address.to_string()]));
+                assert_eq!(server.answer(), "ready");
+                players.play("roomraft", vec![json!({ "address": address })], &[server.id()], time)
             }
         }
     }
 }
 
+/// Returns a master and its two replicas.
+fn replicated_redis() -> [RedisServer; 3] {
+    let durable = ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"];
+    let master = RedisServer::start(&durable);
+    let port = master.port.to_string();
+    let replica = || RedisServer::start(&[&durable[..], &["--replicaof", "127.0.0.1", &port]].concat());
+    let servers = [master, replica(), replica()];
+    servers[1..].iter().for_each(|replica| replica.wait_for(&["info", "replication"], "master_link_status:up"));
+    servers
+}
+
 impl Players {
+    /// The CPU time of the `stores` counts too.
+    fn on_colyseus(self, arguments: &[&str], stores: &[u32], time: Duration) -> Turn {
+        let address = free_address();
+        let server = script::start("peer.mjs", &[&[FOLDER, &address.port().to_string()], arguments].concat());
+        let ids: Vec<_> = stores.iter().map(u32::to_string).chain([server.id()]).collect();
+        self.play("colyseus", vec![json!({ "address": address })], &ids, time)
+    }
+
     fn on_nodes(self, count: usize, with_rooms: impl Fn(Node) -> Node, time: Duration) -> Turn {
         let mut cluster = Cluster::new(count, &["--capacity", "1000"]);
         cluster.nodes = cluster.nodes.into_iter().map(with_rooms).collect();

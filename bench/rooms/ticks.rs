@@ -19,11 +19,12 @@ const TICK_RATE: f64 = 20.0;
 const INPUT_RATE: f64 = 2.0;
 
 const SMALL: Row = Row { name: "small", rooms: 60, things: 100, views: false, relayed: 0, rules: Rules::Rust };
-const ROWS: [Row; 7] = [
+const ROWS: [Row; 8] = [
     SMALL,
     Row { name: "large", rooms: 15, things: 1000, ..SMALL },
     Row { name: "views", views: true, ..SMALL },
     Row { name: "relayed", relayed: 5, ..SMALL },
+    Row { name: "floor", rules: Rules::Floor, ..SMALL },
     Row { name: "script", rules: Rules::Script, ..SMALL },
     Row { name: "still", rules: Rules::Still, ..SMALL },
     Row { name: "board", rooms: 3, things: 5000, rules: Rules::Board, ..SMALL },
@@ -42,6 +43,8 @@ struct Row {
 #[derive(Clone, Copy, PartialEq)]
 enum Rules {
     Rust,
+    /// Rust, whose peer is always the floor.
+    Floor,
     /// `world.js`, whose peer is the same world in Rust.
     Script,
     /// `world.js` without movement, whose peer is always Colyseus.
@@ -62,6 +65,7 @@ pub fn measure(options: &Options, is_wanted: impl Fn(&str) -> bool) -> Vec<Figur
         let peer = peer.as_deref().map(|path| Side::Game(Path::new(path)));
         let (own, peer) = match row.rules {
             Rules::Rust => (Side::Game(&own), peer.unwrap_or(Side::Colyseus("world"))),
+            Rules::Floor => (Side::Game(&own), Side::Floor),
             Rules::Script => (Side::Script("world"), peer.unwrap_or(Side::Game(&own))),
             Rules::Still => (Side::Script("world"), Side::Colyseus("world")),
             Rules::Board => (Side::Script("board"), Side::Colyseus("board")),
@@ -87,7 +91,7 @@ impl Row {
         let both = Comparison { name: &format!("{}, {} rooms", self.name, self.rooms), ours, theirs };
         let micros_at = |rate: f64| move |turn: &Turn| turn.cores * 1e6 / (rate * count(self.rooms));
         match self.rules {
-            Rules::Rust | Rules::Script => self.figures_of_patches(&both).into(),
+            Rules::Rust | Rules::Floor | Rules::Script => self.figures_of_patches(&both).into(),
             Rules::Still => vec![both.figure("CPU for a room's tick", "µs", micros_at(TICK_RATE))],
             Rules::Board => vec![
                 both.figure("CPU for an input", "µs", micros_at(INPUT_RATE * count(SEATS))),
