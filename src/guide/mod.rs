@@ -1,11 +1,11 @@
 //! The manual. `src/guide/book/build` makes a searchable book of the same pages, and [`contents`] describes each.
 //!
-//! - **Start:** [`html_game`], [`typescript`], [`ranked`], [`first_game`], [`three_machines`], [`going_public`], [`how_it_works`]
-//! - **Write:** [`sync`], [`scripts`], [`script_state`], [`script_requests`], [`script_libraries`], [`colyseus`], [`rooms`], [`lasting_rooms`], [`requests`], [`delivery`], [`databases`], [`matchmaking`], [`steps`], [`logins`], [`testing`]
-//! - **Connect:** [`browser`], [`rust`], [`csharp`], [`godot`]
-//! - **Embed:** [`embedding`], [`own_connections`], [`own_adapter`]
-//! - **Run:** [`deployment`], [`redis`], [`sizing`], [`operation`], [`troubleshooting`], [`emergencies`], [`upgrades`]
-//! - **Look up:** [`limits`], [`failures`], [`fast_failover`], [`settings`], [`commands`], [`metrics`], [`problems`], [`routes`]
+//! - **Start:** [`how_it_works`], [`html_game`], [`typescript`], [`first_game`], [`ranked`]
+//! - **Write:** [`rooms`], [`views`], [`saving`], [`messages`], [`services`], [`lasting_rooms`], [`matchmaking`], [`action`], [`logins`], [`sync`], [`scripts`], [`testing`], [`live_game`], [`colyseus`]
+//! - **Connect:** [`browser`], [`godot`], [`csharp`], [`rust`]
+//! - **Embed:** [`embedding`], [`adapters`]
+//! - **Run:** [`one_machine`], [`cluster`], [`containers`], [`redis`], [`sizing`], [`operation`], [`upgrades`], [`runbook`]
+//! - **Look up:** [`limits`], [`guarantees`], [`settings`], [`commands`], [`metrics`], [`problems`], [`routes`]
 //!
 #![doc = include_str!("overview.svg")]
 
@@ -24,11 +24,10 @@ macro_rules! pages {
 }
 
 pages! {
-    browser colyseus commands contents csharp databases delivery deployment embedding emergencies
-    failures fast_failover first_game godot going_public how_it_works html_game lasting_rooms limits logins matchmaking
-    metrics operation own_adapter own_connections problems ranked redis requests rooms routes rust script_libraries
-    script_requests script_state scripts settings sizing steps sync testing three_machines troubleshooting typescript
-    upgrades
+    action adapters browser cluster colyseus commands containers contents csharp embedding first_game godot guarantees
+    how_it_works html_game lasting_rooms limits live_game logins matchmaking messages metrics one_machine operation
+    problems ranked redis rooms routes runbook rust saving scripts services settings sizing sync testing typescript
+    upgrades views
 }
 
 #[cfg(doctest)]
