@@ -24,7 +24,7 @@ pub(crate) const PROBE: &str = include_str!("probe.js");
 pub(crate) const RUN: &str = "run: (room, player, code) => globalThis.eval(code)";
 pub(crate) const MEMORY: [&str; 2] = ["--adapter", "memory"];
 pub(crate) const TOKEN: &str = "the-token-of-these-tests";
-const LOGIN_KEY: &str = "a secret of these tests, and long enough";
+pub(crate) const LOGIN_KEY: &str = "a secret of these tests, and long enough";
 
 /// Configures nodes whose type `game` runs `game.js`, with `settings` as `--room` takes them.
 pub(crate) fn nodes(count: usize, script: &str, settings: &str, arguments: &[&str]) -> Cluster {

@@ -4,11 +4,13 @@ use roomraft::client::{Client, ClientConfig};
 use serde_json::{Value, json};
 use test_support::{
     guest::{GUEST_ID, GUEST_TOKEN},
+    manual::snippet,
     player::Player,
     process::Cluster,
+    tokens::{now_seconds, signed_with_secret},
 };
 
-use crate::fixture::{MEMORY, PROBE, log_in, logged, new_room, nodes, require_logins, signed};
+use crate::fixture::{LOGIN_KEY, MEMORY, PROBE, log_in, logged, new_room, nodes, require_logins, signed};
 
 async fn server(has_guests: bool, has_accounts: bool) -> Cluster {
     let mut cluster = nodes(1, PROBE, "", &[&MEMORY[..], has_guests.then_some("--guests").as_slice()].concat());
@@ -72,4 +74,17 @@ async fn there_are_no_guests_by_default() {
     let cluster = server(false, true).await;
     assert!(log_in(&cluster, GUEST_TOKEN).await.is_err());
     assert_eq!(join(log_in(&cluster, &signed(GUEST_ID)).await).await.as_deref(), Ok(GUEST_ID));
+}
+
+#[tokio::test]
+async fn the_manuals_room_admits_only_the_crew() {
+    let script = snippet("src/guide/logins.md", "The login in a room", "js");
+    let mut cluster = nodes(1, &script, "", &["--adapter", "memory", "--guests"]);
+    require_logins(&mut cluster);
+    cluster.start().await;
+    for token in [GUEST_TOKEN.to_owned(), signed("bob")] {
+        assert!(join(log_in(&cluster, &token).await).await.expect_err("a refusal").contains("crew only"));
+    }
+    let crew = signed_with_secret(LOGIN_KEY, json!({ "sub": "ada", "exp": now_seconds() + 600, "roles": ["crew"] }));
+    assert_eq!(join(log_in(&cluster, &crew).await).await.as_deref(), Ok("ada"));
 }

@@ -1,7 +1,7 @@
 //! What a room and its creator decide about the players who find it.
 
 use serde_json::{Value, json};
-use test_support::{player::Player, process::Cluster, wait::until};
+use test_support::{manual::snippet, player::Player, process::Cluster, wait::until};
 
 use crate::fixture::{Guest, PROBE, in_memory, new_room};
 
@@ -46,4 +46,27 @@ async fn creator_chooses_the_size_only_if_the_type_allows_it() {
             players.push(player);
         }
     }
+}
+
+#[tokio::test]
+async fn the_manuals_queue_makes_two_teams_of_two() {
+    let cluster = in_memory(&snippet("src/guide/matchmaking.md", "Queues", "js"), "").await;
+    let refused = Guest::try_join(&cluster, "eve", new_room()).await;
+    assert!(refused.is_err_and(|error| error.contains("find a match through the queue")));
+
+    let mut players = Vec::new();
+    for _ in 0..4 {
+        let mut player = Player::connect(&cluster.any().gateway).await.expect("a connection");
+        player.call("FindMatch", json!({ "queue": "game" })).await.expect("a ticket");
+        players.push(player);
+    }
+    for player in &mut players {
+        let found = player.message("$match").await.expect("a match");
+        let seat = json!({ "roomId": found["roomId"], "reservation": found["reservation"] });
+        player.call("JoinRoom", seat).await.expect("a seat");
+    }
+    let state = players[3].heard("$state").await.expect("the state");
+    let mut teams: Vec<_> = state["teams"].as_object().expect("the teams").values().map(Value::as_u64).collect();
+    teams.sort_unstable();
+    assert_eq!(teams, [0, 0, 1, 1].map(Some));
 }

@@ -8,8 +8,8 @@ use roomraft::{
     client::Event,
 };
 use serde_json::{Value, json};
-use test_support::{process::Cluster, wait::until, web_backend::call};
-use tokio::net::TcpListener;
+use test_support::{manual::snippet, process::Cluster, wait::until, web_backend::call};
+use tokio::{net::TcpListener, sync::watch};
 
 use crate::fixture::{
     Guest, MEMORY, ask_room, in_memory, new_room, nodes, operate, owner, retry_requests, until_backlog, until_problem,
@@ -129,6 +129,32 @@ async fn a_request_waits_while_its_target_cannot_be_saved() {
     assert_eq!(peek(&cluster, "bank:main", runs_and_few_failed_saves).await, json!([21, true]));
 }
 
+async fn with_backend(script: &str, backend: Router) -> Cluster {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let mut cluster = nodes(1, script, "", &MEMORY);
+    cluster.nodes[0].set_variable("ROOMRAFT_WEBHOOK", &format!("http://{}/", listener.local_addr().expect("a port")));
+    cluster.nodes[0].set_variable("ROOMRAFT_WEBHOOK_SECRET", "whsec_AAAABBBBCCCCDDDDEEEEFFFFGGGGHHHH");
+    tokio::spawn(axum::serve(listener, backend).into_future());
+    cluster.start().await;
+    cluster
+}
+
+#[tokio::test]
+async fn the_manuals_match_posts_its_score_when_it_ends() {
+    let (posted, score) = watch::channel(Value::Null);
+    let store = async move |Json(event): Json<Value>| {
+        if event["type"] == "finished" {
+            posted.send_replace(event["data"].clone());
+        }
+    };
+    let script = snippet("src/guide/services.md", "Writes that outlive the room", "js");
+    let cluster = with_backend(&script, Router::new().route("/", post(store))).await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    assert_eq!(ada.ask("score", Value::Null).await, Ok(json!(1)));
+    ada.client.leave().await.expect("it leaves");
+    until("the score", async || (*score.borrow() == 1).then_some(()).ok_or("none")).await;
+}
+
 #[tokio::test]
 async fn the_webhooks_response_is_the_answer() {
     let respond = async |Json(event): Json<Value>| match event["data"].as_str() {
@@ -137,12 +163,7 @@ async fn the_webhooks_response_is_the_answer() {
         Some("too large") => (StatusCode::OK, format!("1{}", " ".repeat(65_536))),
         text => (StatusCode::OK, format!("\u{feff}{}\r\n", text.unwrap_or_default())),
     };
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let mut cluster = nodes(1, LEDGER, "", &MEMORY);
-    cluster.nodes[0].set_variable("ROOMRAFT_WEBHOOK", &format!("http://{}/", listener.local_addr().expect("a port")));
-    cluster.nodes[0].set_variable("ROOMRAFT_WEBHOOK_SECRET", "whsec_AAAABBBBCCCCDDDDEEEEFFFFGGGGHHHH");
-    tokio::spawn(axum::serve(listener, Router::new().route("/", post(respond))).into_future());
-    cluster.start().await;
+    let cluster = with_backend(LEDGER, Router::new().route("/", post(respond))).await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     for (data, answer) in
         [("[\"é\"]", json!(["é"])), ("largest", json!(1)), ("too large", Value::Null), ("OK", Value::Null)]
