@@ -5,7 +5,7 @@
 //! Play at http://127.0.0.1:3000/
 //! ```
 //! This starts three servers, and the page has a button that kills yours. Any flag, a `ROOMRAFT_…` variable or `-- dev`
-//! starts a single server, as in the other examples. `src/guide/steps.md` explains how the game works.
+//! starts a single server, as in the other examples. `src/guide/action.md` explains how the game works.
 
 mod bots;
 mod cluster;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// The positions of the last `TICKS` ticks, in `N` dimensions. See [rewind](crate::guide::steps#rewind).
+/// The positions of the last `TICKS` ticks, in `N` dimensions. See [rewind](crate::guide::action#rewind).
 ///
 /// `TICKS` limits how far back a client can rewind. Keep the history in a field with `#[serde(skip)]`; it is empty
 /// after a restore.

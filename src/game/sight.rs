@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::PlayerId;
 
-/// Tracks which entities each player sees, by distance on a plane. See [visibility](crate::guide::steps#visibility).
+/// Tracks which entities each player sees, by distance on a plane. See [visibility](crate::guide::action#visibility).
 ///
 /// An entity becomes visible within `range` and stays visible up to `range + margin`, so it does not flicker at the
 /// edge. Keep this in a field with `#[serde(skip)]`, and update it in `on_restore` too.

@@ -9,7 +9,7 @@ use crate::{
 };
 
 impl DistributedRoomManager {
-    /// Defines a [service](crate::guide::databases): a target of `ctx.request` that is called until it succeeds, also
+    /// Defines a [service](crate::guide::services): a target of `ctx.request` that is called until it succeeds, also
     /// after its room or its server has ended. Each call gets a clone of `handler`.
     ///
     /// # Errors

@@ -119,7 +119,7 @@ impl Game {
         self
     }
 
-    /// Runs a [service](crate::guide::databases), such as the write of a result to a database. Rooms reach it with
+    /// Runs a [service](crate::guide::services), such as the write of a result to a database. Rooms reach it with
     /// `ctx.request(name, …)`. It is called until it succeeds, also after the room or its server has ended, so it may
     /// be called more than once with the same [id](ServiceRequest::id). Each call gets a clone of `handler`.
     pub fn service<T: Serialize, F: Future<Output = Result<T, ServiceError>> + Send + 'static>(

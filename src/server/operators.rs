@@ -33,7 +33,7 @@ impl OpsOptions {
         Self { token: Some(token), ..self }
     }
 
-    /// The key of the game's [web backend](crate::guide::databases). By default its routes take the token.
+    /// The key of the game's [web backend](crate::guide::services). By default its routes take the token.
     #[must_use]
     pub fn backend_key(self, key: OpsToken) -> Self {
         Self { backend_key: Some(key), ..self }

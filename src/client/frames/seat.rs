@@ -286,7 +286,7 @@ impl<S, O> Seat<S, O> {
 }
 
 impl<S, O> Seat<S, O> {
-    /// Predicts the player's own part of the state in a room with [steps](crate::guide::steps). A seat has one
+    /// Predicts the player's own part of the state in a room with [steps](crate::guide::action). A seat has one
     /// prediction: an earlier one stops.
     ///
     /// - `read` picks that part. It may add what `step` needs besides, such as the level in an `Arc`.

@@ -101,7 +101,7 @@ impl<T: Clone + Send + 'static> Interpolation<T> {
     }
 
     /// Shows states as late as the network needs, from 100 to 200 ms, and bridges short gaps. The room's
-    /// [rewind](crate::guide::steps#rewind) must allow for that.
+    /// [rewind](crate::guide::action#rewind) must allow for that.
     #[must_use]
     pub fn adaptive_delay(self) -> Self {
         self.with(|interpolator| interpolator.delay_ms = None)

@@ -39,7 +39,7 @@ impl<R: Room> TestRoomBuilder<R> {
         self
     }
 
-    /// Adds a [service](crate::guide::databases). It is called right after the hook, and after an error again in
+    /// Adds a [service](crate::guide::services). It is called right after the hook, and after an error again in
     /// [`TestRoom::advance`]. Its future is polled without a runtime: test a real database with a `TestGame`.
     ///
     /// # Panics

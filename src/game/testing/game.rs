@@ -55,7 +55,7 @@ impl TestGame {
         self
     }
 
-    /// Adds a [service](crate::guide::databases) to each server, replacing any with the same name.
+    /// Adds a [service](crate::guide::services) to each server, replacing any with the same name.
     pub fn service<T: Serialize, F: Future<Output = Result<T, ServiceError>> + Send + 'static>(
         mut self,
         name: &str,

@@ -1,4 +1,4 @@
-//! [Steps](crate::guide::steps) in a [`TestRoom`].
+//! [Steps](crate::guide::action) in a [`TestRoom`].
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::{
 };
 
 impl<R: Room> TestRoom<R> {
-    /// Sends a player's next [step](crate::guide::steps), which is applied when [time advances](Self::advance). `seen`
+    /// Sends a player's next [step](crate::guide::action), which is applied when [time advances](Self::advance). `seen`
     /// is the tick that the player's screen showed. Within a tick, players act in the order of their ids; a server
     /// shuffles them.
     ///
@@ -26,7 +26,7 @@ impl<R: Room> TestRoom<R> {
 
     /// Applies one input per tick, and returns a trace of the player's view before the first input and after each one.
     /// Write the trace to a file: `checkSteps` in JavaScript and `Prediction.Check` in C# use it to
-    /// [check the client's step function](crate::guide::steps#test-that-both-steps-agree).
+    /// [check the client's step function](crate::guide::action#test-that-both-steps-agree).
     ///
     /// # Panics
     /// As [`step`](Self::step).

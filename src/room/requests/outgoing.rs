@@ -59,7 +59,7 @@ impl RoomContext {
     /// to `on_restored_answer` instead of `then`. If the room is disposed of, the request is still repeated, but nothing is
     /// called. Requests may arrive in any order.
     ///
-    /// `target` may also name a [service](crate::guide::databases). Such a request implies [`save`](Self::save), has no
+    /// `target` may also name a [service](crate::guide::services). Such a request implies [`save`](Self::save), has no
     /// timeout, and outlives this room and its server.
     pub fn request<R: 'static, T: DeserializeOwned + Send + 'static>(
         &self,

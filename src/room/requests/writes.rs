@@ -26,7 +26,7 @@ const NO_SERVICE: &str = "this server has no such service";
 pub(crate) struct NoAnswer;
 
 impl RoomContext {
-    /// Sends a [service](crate::guide::databases) a write that needs no answer. See [`request`](Self::request).
+    /// Sends a [service](crate::guide::services) a write that needs no answer. See [`request`](Self::request).
     ///
     /// The write is lost if this server lacks the service or a [limit](crate::room#limits-of-services) refuses it. The
     /// log and the status report that. `on_error` gets [`RequestError::NotHandled`] once for the hook, unless that is

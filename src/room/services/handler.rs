@@ -19,7 +19,7 @@ use crate::{
 const ERROR_BYTES_MAX: usize = 256;
 const RETRY: Backoff = Backoff { first: Duration::from_secs(1), max: Duration::from_mins(1) };
 
-/// A room's request to a [service](crate::guide::databases).
+/// A room's request to a [service](crate::guide::services).
 #[derive(Debug, Clone)]
 pub struct ServiceRequest {
     id: Arc<str>,
@@ -82,7 +82,7 @@ impl ServiceRequest {
     }
 }
 
-/// Why a [service](crate::guide::databases) has not handled a request. `?` converts any error or text, and the request
+/// Why a [service](crate::guide::services) has not handled a request. `?` converts any error or text, and the request
 /// is then tried again. Operators see the first 256 bytes of the text, also in the log.
 #[derive(Debug, Clone)]
 pub struct ServiceError {

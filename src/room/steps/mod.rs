@@ -17,7 +17,7 @@ use serde_json::Value;
 use self::queue::{CREDIT_DIVISOR, Queue};
 use crate::{model::PlayerId, util::key_order::Ordered};
 
-/// One input of a player in a room with [steps](crate::guide::steps).
+/// One input of a player in a room with [steps](crate::guide::action).
 #[derive(Debug)]
 pub struct Step {
     pub(crate) input: Ordered,

@@ -47,7 +47,7 @@ struct Keys {
     dx: i8,
 }
 
-/// As in `src/guide/steps.md`.
+/// As in `src/guide/action.md`.
 #[derive(Default, Serialize, Deserialize)]
 struct Race {
     runners: BTreeMap<PlayerId, Runner>,
