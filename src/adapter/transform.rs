@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::{AdapterError, AdapterResult, RawSnapshot, raw_snapshot::unsavable};
 use crate::model::{RoomId, SavedLogins};
 
-/// Changes each snapshot on its way to the store and back, to [encrypt or compress](crate::guide::own_adapter#encrypting-or-compressing-snapshots) it.
+/// Changes each snapshot on its way to the store and back, to [encrypt or compress](crate::guide::adapters#encrypting-or-compressing-snapshots) it.
 ///
 /// The plain bytes are the JSON of a [`RoomSnapshot`](crate::model::RoomSnapshot), with the players' logins in a further
 /// field. Both methods run on the runtime's threads, so they must not wait for I/O.

@@ -40,7 +40,7 @@ fn cargo_resolves_a_game_from_the_files_that_its_image_copies() {
     let game = folder.path().join(between(&recipe, "WORKDIR /", "\n").next().expect("a working directory"));
     fs::create_dir_all(game.join("src")).expect("a new folder");
     let package = "[package]\nname = 'arena'\nedition = '2024'\n".to_owned();
-    let manifest = package + &snippet("src/guide/first_game.md", "Your first game", "toml");
+    let manifest = package + &snippet("src/guide/first_game.md", "A game in Rust", "toml");
     for manifest in [manifest.clone(), manifest + "[workspace]\n"] {
         for (name, text) in
             [("Cargo.toml", manifest), ("Cargo.lock", read("Cargo.lock")), ("src/main.rs", String::new())]

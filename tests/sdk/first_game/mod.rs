@@ -30,7 +30,7 @@ mod program {
 
 #[test]
 fn the_tested_program_is_the_one_in_the_manual() {
-    assert_eq!(include_str!("game.rs"), snippet(PAGE, "Your first game", "rust,no_run"));
+    assert_eq!(include_str!("game.rs"), snippet(PAGE, "A game in Rust", "rust,no_run"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
