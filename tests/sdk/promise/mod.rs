@@ -1,4 +1,4 @@
-//! Checks the six rules of `src/guide/delivery.md` in every client and test kit, on `scenario.json`.
+//! Checks the six rules of `src/guide/guarantees.md#messages` in every client and test kit, on `scenario.json`.
 
 mod clients;
 mod game;
