@@ -28,7 +28,7 @@ fn every_metric_is_described() {
 
 #[test]
 fn every_event_is_described() {
-    let (code, page) = (read("src/model/event.rs"), read("src/adapter/README.md"));
+    let (code, page) = (read("src/model/event.rs"), read("src/guide/adapters.md"));
     let names = between(&code, "const NAMES:", "\n];").flat_map(|list| list.split('"').skip(1).step_by(2));
     let table = between(&page, "| Event |", "\n\n").flat_map(|table| table.split('`').skip(1).step_by(2));
     assert_same(names, table.filter(|name| name.contains(':')));
@@ -60,9 +60,8 @@ fn every_route_is_described() {
 fn links_and_source_paths_resolve() {
     let mut broken = Vec::new();
     for page in pages() {
-        let text: String = read(&page).split("```").step_by(2).collect();
-        let definitions = text.lines().filter_map(|line| Some(line.strip_prefix('[')?.split_once("]: ")?.1));
-        let links = between(&text, "](", ")").chain(definitions).filter(|link| !resolves(&page, link));
+        let text = prose(&page);
+        let links = links(&text).filter(|link| !resolves(&page, link));
         let labels = between(&text, "][", "]").filter(|label| !text.contains(&format!("\n[{label}]: ")));
         let paths = between(&text, "`src/", "`").filter(|path| !Path::new(ROOT).join("src").join(path).exists());
         broken.extend(links.chain(labels).chain(paths).map(|link| format!("{}: {link}", page.display())));
@@ -70,15 +69,31 @@ fn links_and_source_paths_resolve() {
     assert!(broken.is_empty(), "{broken:#?}");
 }
 
+/// The modules' READMEs describe the design for contributors, so a user must not need them.
+#[test]
+fn manual_links_to_no_module_readme() {
+    let source = Path::new(ROOT).join("src").canonicalize().expect("the sources");
+    let allowed = [source.join("README.md"), source.join("protocol/README.md")];
+    let mut found = Vec::new();
+    for page in files("src/guide", "md").into_iter().chain([Path::new(ROOT).join("README.md")]) {
+        let text = prose(&page);
+        let targets = links(&text).filter_map(|link| page.with_file_name(link.split('#').next()?).canonicalize().ok());
+        let readmes = targets.filter(|target| target.starts_with(&source) && target.ends_with("README.md"));
+        found.extend(readmes.filter(|readme| !allowed.contains(readme)).map(|readme| (page.clone(), readme)));
+    }
+    assert!(found.is_empty(), "move what a user needs into the manual: {found:#?}");
+}
+
+/// Covers error messages, `--help`, API docs, the operators' page, the clients, alerts and the other deployment files.
 #[test]
 fn links_in_code_messages_and_alerts_resolve() {
-    let sources = [files("src", "rs"), files("examples", "rs"), files("examples", "yaml")].concat();
+    let sources = ["src", "examples"].into_iter().flat_map(all_files);
     let mut broken = Vec::new();
-    for source in sources {
-        let text = read(&source);
+    for source in sources.filter(|source| !source.starts_with(Path::new(ROOT).join("src/guide"))) {
+        let Ok(text) = fs::read_to_string(&source) else { continue }; // a picture
         let ends = |letter: char| !letter.is_alphanumeric() && !"/_-.#:".contains(letter);
         let after = |start: &'static str| text.split(start).skip(1).filter_map(|rest| rest.split(ends).next());
-        let paths = after("src/guide/").map(|path| format!("src/guide/{}", path.trim_end_matches('.')));
+        let paths = after("src/guide/").map(|path| format!("src/guide/{}", path.trim_end_matches(['.', ':'])));
         // rustdoc checks the path of a link, but not its anchor.
         let anchors = after("(crate::").filter_map(|link| link.split_once('#')).map(|(module, anchor)| {
             match module.strip_prefix("guide::") {
@@ -149,7 +164,8 @@ fn excerpts_of_the_tutorials_are_in_their_examples() {
 
 #[test]
 fn every_member_of_a_script_is_described() {
-    let (types, page) = (read("src/gateway/web/roomraft-room.d.ts"), read("src/guide/scripts.md"));
+    let types = read("src/gateway/web/roomraft-room.d.ts");
+    let page = ["rooms", "views", "scripts"].map(|name| read(format!("src/guide/{name}.md"))).concat();
     let described: BTreeSet<_> = page.split('`').skip(1).step_by(2).flat_map(words).collect();
     let members = between(&types, "interface ", "\n}").flat_map(str::lines).filter_map(|line| line.strip_prefix("  "));
     let members = members.map(|line| line.trim_start_matches("readonly "));
@@ -209,6 +225,17 @@ pub(crate) fn pages() -> impl Iterator<Item = PathBuf> {
     pages.chain([Path::new(ROOT).join("README.md")])
 }
 
+/// Returns a page without its code blocks.
+fn prose(page: &Path) -> String {
+    read(page).split("```").step_by(2).collect()
+}
+
+/// Returns the targets of the inline links and of the link definitions.
+fn links(text: &str) -> impl Iterator<Item = &str> {
+    let definitions = text.lines().filter_map(|line| Some(line.strip_prefix('[')?.split_once("]: ")?.1));
+    between(text, "](", ")").chain(definitions)
+}
+
 /// Splits `text` into words. A version such as `1.2.3` counts as one word.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '.');
@@ -246,11 +273,15 @@ pub(crate) fn read(path: impl AsRef<Path>) -> String {
 }
 
 pub(crate) fn files(directory: impl AsRef<Path>, extension: &str) -> Vec<PathBuf> {
+    let paths = all_files(directory).into_iter();
+    paths.filter(|path| path.extension().is_some_and(|found| found == extension)).collect()
+}
+
+fn all_files(directory: impl AsRef<Path>) -> Vec<PathBuf> {
     let entries = fs::read_dir(Path::new(ROOT).join(directory)).expect("a directory");
     let paths = entries.map(|entry| entry.expect("an entry").path());
     paths
         .filter(|path| !path.ends_with("target") && !path.ends_with("node_modules"))
-        .flat_map(|path| if path.is_dir() { files(path, extension) } else { vec![path] })
-        .filter(|path| path.extension().is_some_and(|found| found == extension))
+        .flat_map(|path| if path.is_dir() { all_files(path) } else { vec![path] })
         .collect()
 }
