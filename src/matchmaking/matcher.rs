@@ -7,6 +7,23 @@ use crate::model::{Metadata, PlayerId, ServerId};
 ///
 /// The matcher is called up to ten times a second, on a thread where it may block. Its result should depend only on the
 /// pool, because seating a match can fail and the queue can move to another server at any time.
+///
+/// ```
+/// use roomraft::matchmaking::{Match, Pool, Queue};
+///
+/// /// Duels in the order of arrival.
+/// fn first_come(pool: &Pool) -> Vec<Match> {
+///     let mut order: Vec<usize> = (0..pool.tickets.len()).collect();
+///     order.sort_by_key(|index| std::cmp::Reverse(pool.tickets[*index].waited()));
+///     let pairs = order.chunks_exact(2);
+///     pairs.map(|pair| Match::new(vec![vec![pair[0]], vec![pair[1]]])).collect()
+/// }
+///
+/// let duels = Queue::new("arena").teams(2, 1).matcher(first_come);
+/// ```
+///
+/// This one replaces nobody: for that, return [`Match::filling`] for entries of [`Pool::running`]. Test a matcher with
+/// [`Pool::new`] and [`Pool::check`], without a server.
 pub trait Matcher: Send + Sync + 'static {
     /// Returns the matches to start or fill now, most urgent first. Unmatched tickets keep waiting. A match that breaks
     /// a rule of [`Pool::check`] is logged and ignored.

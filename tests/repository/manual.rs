@@ -41,7 +41,7 @@ fn every_route_is_described() {
     let routes: Vec<_> = routes.collect();
     assert_same(
         between(&web, "File::new(\"", "\""),
-        between(&read("src/ops/README.md"), "`GET ", "`").filter(|path| path.contains('.')),
+        between(&read("src/gateway/README.md"), "`GET ", "`").filter(|path| path.contains('.')),
     );
     for method in ["get", "post"] {
         let paths = routes.iter().filter(|route| route.1 == method).map(|route| route.0);

@@ -53,8 +53,8 @@ impl DistributedRoomManager {
         self.reserve_near(request, Vec::new()).await
     }
 
-    /// Reserves seats like `reserve`, on the [best server for the group](crate::routing#the-server-for-a-group) by the
-    /// players' preferences. A new room on that server is preferred to an open room further away.
+    /// Reserves seats like `reserve`, on the best server for the group: by round trips, then by region and distance,
+    /// and then by load. A new room on that server is preferred to an open room further away.
     ///
     /// # Errors
     /// As [`reserve`](Self::reserve).
