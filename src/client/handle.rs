@@ -158,7 +158,7 @@ impl Client {
         self.within(self.config().call_timeout, message::ROOM_MESSAGE, sent).await
     }
 
-    /// Sends a [request](crate::guide::requests) to the player's room, which handles it once, and returns the answer.
+    /// Sends a [request](crate::guide::messages#requests-from-players) to the player's room, which handles it once, and returns the answer.
     /// Retries within `call_timeout`, even across reconnects, migrations and failovers. At most 100 requests may be
     /// pending.
     ///

@@ -32,19 +32,11 @@
 //! assert_eq!(room.count, 2);
 //! ```
 //!
-//! The guide covers [state, saving, databases and versions](crate::guide::rooms), and [tests](crate::guide::testing).
+//! The guide covers [hooks](crate::guide::rooms), [views](crate::guide::views), [saving](crate::guide::saving) and
+//! [tests](crate::guide::testing).
 //!
 //! This module is a thin layer over the [low-level hooks](crate::room::RoomHooks). A server can run rooms of both
 //! kinds.
-//!
-//! | to understand | read |
-//! |---|---|
-//! | how state is sent to players | `feed` |
-//! | how a message becomes an `Input` | `input` |
-//! | versions of a saved state | `saved`, `saved_check`, `other_release`, `unknown_fields`, `key_order` |
-//! | rooms with a fixed step; rewind; visibility | `stepping`, `history`, `sight` |
-//! | how an imported state is checked | `import` |
-//! | the test kit | `testing` |
 //!
 #![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 

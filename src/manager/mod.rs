@@ -428,7 +428,7 @@ impl DistributedRoomManager {
     }
 
     /// Sends a message to a room on any server. The room's `on_remote_message` gets it at most once. If the room
-    /// sleeps, this waits for [its turn to wake](crate::game#waking-many-rooms).
+    /// sleeps, this waits for [its turn to wake](crate::guide::lasting_rooms#sleep).
     pub async fn send_to_remote_room(
         &self,
         room_id: &RoomId,

@@ -44,7 +44,7 @@ pub struct ManagerOptions {
     /// Free-form attributes of the server. Default none.
     pub metadata: Metadata,
     /// The game's release number. A newer release retries rooms that older releases could not restore, and gets the
-    /// rooms with [fields that they do not know](crate::guide::testing#change-the-state). Added to the metadata as `release`.
+    /// rooms with [fields that they do not know](crate::guide::live_game#release-numbers). Added to the metadata as `release`.
     /// Defaults to the executable's modification time, in seconds since 1970.
     pub release: u64,
     /// The server's location, added to its metadata as `region`, `latitude` and `longitude`. Unknown by default.

@@ -11,7 +11,7 @@ use crate::{
 };
 
 impl DistributedRoomManager {
-    /// Sends a [request](crate::guide::requests) to a room on any server and returns the answer. The room's
+    /// Sends a [request](crate::guide::messages#between-rooms) to a room on any server and returns the answer. The room's
     /// `on_remote_request` handles the request once. `target` is a [`RoomId`](crate::model::RoomId) or the name of a
     /// single room. The request is retried until `timeout`, even while the room moves or fails over. The timeout is
     /// capped at one hour.

@@ -21,7 +21,7 @@ pub(crate) struct RequestMessage {
     pub(crate) data: Value,
 }
 
-/// Why a [request](crate::guide::requests) failed. Each variant documents whether the room handled the request.
+/// Why a [request](crate::guide::messages) failed. Each variant documents whether the room handled the request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(tag = "code", content = "message")]
 #[non_exhaustive]

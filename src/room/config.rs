@@ -21,7 +21,7 @@ pub(crate) const RECONNECT_GRACE_LIMIT: Duration = Duration::from_hours(24);
 #[derive(Debug, Clone, PartialEq)]
 pub struct RoomConfig {
     /// Number of seats, 1 to 100,000. Default 16. A change also applies to
-    /// [existing rooms](crate::game#changed-settings).
+    /// [existing rooms](crate::guide::live_game#change-the-state).
     pub max_players: u32,
     /// Whether the join that creates a room may choose fewer seats, with the option `maxPlayers`. Default false.
     pub creators_choose_seats: bool,

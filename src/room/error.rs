@@ -16,7 +16,7 @@ pub enum RoomError {
     /// The game's own error. If `on_join` returns it, the player is refused with this text.
     #[error("{0}")]
     Game(String),
-    /// A hook panicked: the room starts again from its [latest copy](crate::game#panics).
+    /// A hook panicked: the room starts again from its [latest copy](crate::guide::rooms#errors-and-panics).
     #[error("the room panicked: {0}")]
     Panicked(String),
     /// A hook did not return in time. The timeout is handled like a panic.

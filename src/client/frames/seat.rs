@@ -216,7 +216,7 @@ impl<S, O> Seat<S, O> {
         self.with_player(|player| player.send(message)).unwrap_or(Err(ClientError::NotInRoom))
     }
 
-    /// Sends a variant of the room's `Input` as a [request](crate::guide::requests), which the room handles once. It
+    /// Sends a variant of the room's `Input` as a [request](crate::guide::messages#requests-from-players), which the room handles once. It
     /// is repeated across reconnects and failovers, within the lobby's timeout. At most 100 may be open.
     ///
     /// Once the answer is there, the next [`update`](Self::update) shows what the request has caused.

@@ -131,7 +131,7 @@ impl TestPlayer {
         }
     }
 
-    /// Sends a [request](crate::guide::requests), and resends it after each reconnect.
+    /// Sends a [request](crate::guide::messages#requests-from-players), and resends it after each reconnect.
     ///
     /// # Errors
     /// The room's refusal, or [`RequestError::TimedOut`] after a minute.

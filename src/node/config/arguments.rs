@@ -103,7 +103,7 @@ pub(crate) struct NodeArguments {
     pub(crate) key: Option<PathBuf>,
     /// A room type to serve: `NAME=relay[,max_players=4,tick_rate=0,reconnect_grace_ms=60000,auto_dispose=true,copy_rate=10,snapshot_interval_ms=30000,clients_may_create=true]`;
     /// or `NAME=sync` with these and the settings in src/guide/sync.md; or `NAME=FILE.js` for the rules in a script, with
-    /// those in src/guide/scripts.md; repeatable, or separated by `;`. Without it, `dev` also serves `sync=sync` [default: relay=relay]
+    /// those in src/guide/rooms.md; repeatable, or separated by `;`. Without it, `dev` also serves `sync=sync` [default: relay=relay]
     #[arg(long, help_heading = "Server", env = "ROOMRAFT_ROOM", value_name = "NAME=KIND", value_delimiter = ';')]
     #[serde(deserialize_with = "one_or_many")]
     pub(crate) room: Option<Vec<String>>,

@@ -50,7 +50,7 @@ pub(super) struct Sent {
 pub(crate) struct RestoredAnswer(pub(crate) RoomRequest, pub(crate) Result<Value, RequestError>);
 
 impl RoomContext {
-    /// Sends a [request](crate::guide::requests) to a room on any server. The target's `on_remote_request` handles it
+    /// Sends a [request](crate::guide::messages#in-rust) to a room on any server. The target's `on_remote_request` handles it
     /// once. `target` is a [`RoomId`] or the name of a single room. The request is retried for a minute, even while the
     /// target moves or fails over. On an answer or a timeout, `then` is called like a hook. Only for a
     /// [`game::Room`](crate::game::Room); `R` must be the calling room's type.

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::{model::RoomId, protocol::RequestError, room::RoomError};
 
-/// A [request](crate::guide::requests) sent to a room by another room or by code outside any room.
+/// A [request](crate::guide::messages#between-rooms) sent to a room by another room or by code outside any room.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RoomRequest {
     pub(super) sender: Option<RoomId>,

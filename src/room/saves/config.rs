@@ -44,7 +44,7 @@ impl SaveConfig {
     }
 
     /// Sets how many times a second a changing room is copied, for its standby and for a
-    /// [panic](crate::game#panics); 0 disables copies. The rate is capped at 100. A large state is copied less often, so
+    /// [panic](crate::guide::rooms#errors-and-panics); 0 disables copies. The rate is capped at 100. A large state is copied less often, so
     /// that copying takes at most 1 % of a CPU core.
     #[must_use]
     pub const fn copy_rate(mut self, per_second: u32) -> Self {
@@ -69,7 +69,7 @@ impl SaveConfig {
     }
 
     /// Deletes a room that has slept for this time without a break. No hook runs. By default, a sleeping room is kept
-    /// forever. A new value also applies to the rooms that [already sleep](crate::game#changing-the-expiry).
+    /// forever. A new value also applies to the rooms that [already sleep](crate::guide::lasting_rooms#expiry).
     #[must_use]
     pub const fn expire_after(mut self, asleep_for: Duration) -> Self {
         self.expire_after = Some(asleep_for);
