@@ -113,7 +113,7 @@ async fn a_long_word_list_loads_as_the_manual_shows_it() {
     let words: Vec<_> = (0..300_000_u32)
         .map(|number| number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'a')).collect::<String>())
         .collect();
-    let script = snippet("src/guide/script_libraries.md", "Large tables", "js").replace("banana", &words.join(" "));
+    let script = snippet("src/guide/scripts.md", "Large tables", "js").replace("banana", &words.join(" "));
     let cluster = in_memory(&script, "").await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     for (text, is_word) in [("cherry", true), ("cjjjjj", true), ("cherr", false), ("apple a", false)] {

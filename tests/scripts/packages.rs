@@ -37,7 +37,7 @@ async fn nanoid_uuid_and_yjs_work() {
 #[tokio::test]
 #[ignore = "needs npm"]
 async fn yjs_document_of_the_manual_survives_a_restore() {
-    let sample = snippet("src/guide/script_libraries.md", "Bytes in the state", "js");
+    let sample = snippet("src/guide/scripts.md", "Bytes in the state", "js");
     let more = format!("inputs: {{ {RUN}, read: () => doc.getText().toString(),");
     let (_cluster, ada) = bundled(&sample.replace("inputs: {", &more)).await;
     ada.ask("append", json!("Grüße 🦊")).await.expect("an answer");
@@ -55,7 +55,7 @@ async fn yjs_document_of_the_manual_survives_a_restore() {
 #[tokio::test]
 #[ignore = "needs npm"]
 async fn url_schemas_work_with_the_polyfill_that_the_warning_names() {
-    assert!(snippet("src/guide/script_libraries.md", "URL", "js").contains(POLYFILL));
+    assert!(snippet("src/guide/scripts.md", "URL", "js").contains(POLYFILL));
     for (library, schema) in [("valibot", "s.pipe(s.string(), s.url())"), ("zod", "s.url()")] {
         for polyfill in ["", POLYFILL] {
             let (cluster, ada) = bundled(&format!(

@@ -29,7 +29,7 @@ const ADDITIONS: &str = "export default {
 const GUILD: &str = "game:guild";
 
 fn script() -> String {
-    snippet("src/guide/script_requests.md", "Transfers", "js").replace("export default", "const recipe =") + ADDITIONS
+    snippet("src/guide/messages.md", "Transfers", "js").replace("export default", "const recipe =") + ADDITIONS
 }
 
 async fn run(cluster: &Cluster, room: &str, code: &str) -> Value {

@@ -86,7 +86,7 @@ async fn the_limits_of_a_hook_hold_inside_them() {
 async fn a_polyfill_that_tests_for_the_name_needs_the_manuals_line() {
     let script = "globalThis.crypto ??= { randomUUID: () => 'own' }
         export default { inputs: { id: () => crypto.randomUUID() } }";
-    for line in [String::new(), snippet("src/guide/script_libraries.md", "Polyfills", "js")] {
+    for line in [String::new(), snippet("src/guide/scripts.md", "Polyfills", "js")] {
         let cluster = in_memory(&format!("{line}{script}"), "").await;
         let ada = Guest::join(&cluster, "ada", new_room()).await;
         let id = ada.ask("id", Value::Null).await.expect("an id");

@@ -9,6 +9,7 @@ use test_support::{process::Node, wait::until};
 
 use crate::{archives::succeed, chromium::Browser};
 
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/gateway/web");
 const COUNTER: &str =
     "export default { state: () => ({ clicks: 0 }), inputs: { click(room) { room.state.clicks++ } } }";
@@ -63,11 +64,13 @@ pub(crate) async fn serve_samples() -> (TempDir, Node) {
     (folder, server)
 }
 
-/// The first line of each sample of the reference names its file.
+/// The first line of each TypeScript sample of these pages names its file.
 pub(crate) fn write_samples(folder: &Path) {
-    let page = include_str!("../../src/guide/scripts.md");
-    for block in page.split("```").filter_map(|block| block.strip_prefix("ts\n")) {
-        let (name, code) = block.strip_prefix("// ").and_then(|named| named.split_once('\n')).expect("a name");
+    let pages = ["rooms", "views", "saving", "messages", "action", "live_game"]
+        .map(|page| fs::read_to_string(format!("{ROOT}/src/guide/{page}.md")).expect("a page"))
+        .concat();
+    for block in pages.split("```").filter_map(|block| block.strip_prefix("ts\n// ")) {
+        let (name, code) = block.split_once('\n').expect("a name");
         fs::write(folder.join(name), code).expect("written");
     }
 }

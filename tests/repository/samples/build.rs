@@ -27,23 +27,15 @@ impl Programs {
     pub(super) fn add(&mut self, code: &str, dependencies: &Dependencies) -> String {
         const ENTRY: &str = "pub fn run() -> std::process::ExitCode { std::process::Termination::report(main()) }";
         let name = format!("sample{}", self.names.len());
-        let mut arguments = vec!["--crate-type=rlib".to_owned()];
-        for (dependency, features) in dependencies {
-            let built = Built::of(dependency);
-            for feature in features {
-                assert!(built.features.contains(feature), "{dependency} is not built with a feature {feature}");
-            }
-            for extension in ["rlib", "rmeta"] {
-                arguments.push(format!(
-                    "--extern={}={}",
-                    built.name,
-                    built.library.with_extension(extension).display()
-                ));
-            }
-        }
-        self.compile(&name, &format!("{code}\n{ENTRY}"), &arguments);
+        self.compile(&name, &format!("{code}\n{ENTRY}"), &crate_arguments("--crate-type=rlib", dependencies));
         self.names.push(name.clone());
         name
+    }
+
+    /// Compiles the tests of a program, and returns their executable.
+    pub(super) fn tests(&self, code: &str, dependencies: &Dependencies) -> PathBuf {
+        self.compile("tests", code, &crate_arguments("--test", dependencies));
+        self.folder.join("tests")
     }
 
     /// Links the executable `samples`. It runs the program that the variable `SAMPLE` names.
@@ -69,6 +61,20 @@ impl Programs {
         let output = command.args(arguments).current_dir(&self.folder).output().expect("rustc starts");
         assert!(output.status.success(), "{code}\n{}", String::from_utf8_lossy(&output.stderr));
     }
+}
+
+fn crate_arguments(kind: &str, dependencies: &Dependencies) -> Vec<String> {
+    let mut arguments = vec![kind.to_owned()];
+    for (dependency, features) in dependencies {
+        let built = Built::of(dependency);
+        for feature in features {
+            assert!(built.features.contains(feature), "{dependency} is not built with a feature {feature}");
+        }
+        for extension in ["rlib", "rmeta"] {
+            arguments.push(format!("--extern={}={}", built.name, built.library.with_extension(extension).display()));
+        }
+    }
+    arguments
 }
 
 /// A dependency of this test.

@@ -3,7 +3,7 @@
 mod build;
 mod pages;
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
 use nix::sys::signal::Signal;
 use serde_json::json;
@@ -70,6 +70,19 @@ async fn whole_programs_do_what_their_pages_say() {
     for (game, sample) in games {
         game_serves(game, sample).await;
     }
+}
+
+#[test]
+fn card_game_passes_the_tests_of_the_manual() {
+    let (folder, samples) = (tempfile::tempdir().expect("a folder"), samples());
+    let of = |page: &str| samples.iter().find(|sample| sample.page.ends_with(page)).expect(page);
+    let (game, tests) = (of("views.md"), of("testing.md"));
+    let mut dependencies = game.dependencies.clone();
+    dependencies.insert("tokio".into(), vec!["test-util".into()]);
+    let program = Programs::new(folder.path()).tests(&format!("{}{}", game.code, tests.code), &dependencies);
+    let output = Command::new(program).output().expect("the tests start");
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(report.contains("ok. 2 passed"), "{report}");
 }
 
 #[track_caller]

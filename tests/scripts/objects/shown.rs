@@ -29,7 +29,7 @@ async fn players_get_plain_data_with_getters_and_without_functions() {
 async fn the_manuals_classes_reach_a_player() {
     let armed = json!({ "id": 1, "lives": 3, "weapon": { "damage": 5 }, "isArmed": true });
     for (sample, input, hero) in [
-        (snippet("src/guide/script_state.md", "The state of a script", "js"), "pickUp", armed),
+        (snippet("src/guide/scripts.md", "The state", "js"), "pickUp", armed),
         (snippet("src/guide/colyseus.md", "The state", "js"), "hurt", json!({ "lives": 2, "items": [] })),
     ] {
         let cluster = in_memory(&sample, "").await;

@@ -34,6 +34,12 @@ fn kit_and_real_node_agree_on_generated_plays() {
     run("against_server.mjs");
 }
 
+#[test]
+#[ignore = "needs node and npm"]
+fn scripts_of_the_manual_play_as_their_pages_say() {
+    run("manual.mjs");
+}
+
 fn run(file: &str) {
     let mut node = node_with_roomraft();
     node.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sdk/testing")).arg(file);
