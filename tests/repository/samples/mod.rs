@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
 use nix::sys::signal::Signal;
 use serde_json::json;
-use test_support::{player::Player, ports::free_address, process::Node, wait::until};
+use test_support::{player::Player, ports::free_address, process::Node, redis::RedisServer, wait::until};
 
 use self::{
     build::Programs,
@@ -22,6 +22,9 @@ const OUTPUTS: [(&str, &[&str]); 4] = [
     ("acquire_lock", &["only one server pays out", "room:created"]),
     ("LoadBalancedRouter", &["s1 has 4 rooms", "s2 has 4 rooms", "s3 has 4 rooms"]),
 ];
+
+/// Words of the program that needs a Redis.
+const ON_REDIS: &str = "RedisAdapter::with_data_dir";
 
 #[test]
 fn pages_name_the_crates_of_their_samples() {
@@ -40,7 +43,8 @@ fn pages_name_the_crates_of_their_samples() {
 async fn whole_programs_do_what_their_pages_say() {
     let folder = tempfile::tempdir().expect("a folder");
     let (mut programs, samples) = (Programs::new(folder.path()), samples());
-    let mut whole: Vec<_> = samples.iter().filter(|sample| sample.code.contains("fn main(")).collect();
+    let is_whole = |sample: &&Sample| sample.code.contains("fn main(") && !sample.code.contains(ON_REDIS);
+    let mut whole: Vec<_> = samples.iter().filter(is_whole).collect();
     let mut take = |words: &str| {
         let place = whole.iter().position(|sample| sample.code.contains(words));
         whole.remove(place.unwrap_or_else(|| panic!("no program has {words}")))
@@ -70,6 +74,20 @@ async fn whole_programs_do_what_their_pages_say() {
     for (game, sample) in games {
         game_serves(game, sample).await;
     }
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn library_runs_on_redis_as_its_page_says() {
+    let (folder, redis, samples) = (tempfile::tempdir().expect("a folder"), RedisServer::start(&[]), samples());
+    let sample = samples.iter().find(|sample| sample.code.contains(ON_REDIS)).expect("the program");
+    let mut programs = Programs::new(folder.path());
+    let name = programs.add(&replaced(&sample.code, "6379", &redis.port.to_string()), &sample.dependencies);
+    programs.link();
+
+    let mut program = Command::new(folder.path().join("samples"));
+    let output = program.env("SAMPLE", name).current_dir(folder.path()).output().expect("the program starts");
+    assert!(output.status.success() && output.stdout.starts_with(b"created chat"), "{output:?}");
 }
 
 #[test]
