@@ -195,6 +195,36 @@ impl ProblemKind {
     pub(crate) fn fails_check(self) -> bool {
         !matches!(self, Self::FailingView | Self::OverloadedServer)
     }
+
+    /// The section of the manual that says what to do.
+    #[must_use]
+    pub fn runbook(self) -> &'static str {
+        match self {
+            Self::WaitingServer | Self::RefusedPeer => "src/guide/runbook.md#a-node-does-not-become-ready",
+            Self::UnreachableServer | Self::NoStandby | Self::NoWitnesses | Self::ShortTimeouts => {
+                "src/guide/runbook.md#servers-do-not-reach-each-other"
+            }
+            Self::FillingStore | Self::FullStore | Self::SmallDisk => {
+                "src/guide/runbook.md#the-store-or-a-disk-is-full"
+            }
+            Self::FaultyStorage => "src/guide/runbook.md#storage-is-damaged",
+            Self::OverloadedServer => "src/guide/runbook.md#a-server-is-slow",
+            Self::UnusableRegistry | Self::UnsafeRedis => "src/guide/runbook.md#redis-fails",
+            Self::LostData => "src/guide/runbook.md#redis-has-lost-data",
+            Self::LostRooms => "src/guide/runbook.md#rooms-are-kept-as-files",
+            Self::WrongClock | Self::ExpiringCertificate => "src/guide/runbook.md#a-clock-or-certificate-is-wrong",
+            Self::FailedRoom => "src/guide/runbook.md#a-room-has-failed",
+            Self::UnsavedRoom => "src/guide/runbook.md#a-room-cannot-be-saved",
+            Self::NoCapacity | Self::WaitingRoom | Self::OverdueTimer => "src/guide/runbook.md#rooms-wait-for-a-server",
+            Self::UnservedType => "src/guide/runbook.md#a-type-is-renamed",
+            Self::BlockedHook | Self::SlowStart => "src/guide/runbook.md#a-hook-blocks",
+            Self::RefusedSenders | Self::FailedEdit => "src/guide/runbook.md#a-hook-panics",
+            Self::FailingView => "src/guide/runbook.md#a-view-fails",
+            Self::FailingService | Self::FailingAdmission => "src/guide/runbook.md#a-service-fails",
+            Self::NoLoginKeys => "src/guide/runbook.md#players-cannot-join",
+            Self::Other => "src/guide/runbook.md",
+        }
+    }
 }
 
 impl fmt::Display for ProblemKind {

@@ -15,22 +15,21 @@ pub(super) fn check(status: &Value) -> Result<(), Failure> {
         return Err(Failure::Fault("unavailable: no server takes players".to_owned()));
     }
     let members = list(status, "members").filter_map(|member| member_problem(member, status));
-    let problems: Vec<_> = members.chain(described(status, fails_check)).collect();
+    let failing = list(status, "problems").filter(|problem| fails_check(problem)).map(describe);
+    let problems: Vec<_> = members.chain(failing).collect();
     if problems.is_empty() { Ok(()) } else { Err(Failure::Degraded(format!("degraded: {}", problems.join("; ")))) }
 }
 
-/// Describes the problems of rooms and servers, one line each.
+/// Describes the problems of rooms and servers, each with its section of the runbook on a second line.
 pub(super) fn problems(status: &Value) -> Vec<String> {
-    described(status, |_| true)
+    let section =
+        |problem: &Value| problem["runbook"].as_str().map(|path| format!("\n   see {}", printable::line(path)));
+    list(status, "problems").map(|problem| describe(problem) + &section(problem).unwrap_or_default()).collect()
 }
 
 /// The node decides, since it may be newer than this command.
 fn fails_check(problem: &Value) -> bool {
     problem["failsCheck"] != false
-}
-
-fn described(status: &Value, counts: fn(&Value) -> bool) -> Vec<String> {
-    list(status, "problems").filter(|problem| counts(problem)).map(describe).collect()
 }
 
 fn describe(problem: &Value) -> String {

@@ -66,6 +66,7 @@ struct Problem {
     /// For commands that do not know the kind.
     #[serde(rename = "failsCheck")]
     fails_check: bool,
+    runbook: &'static str,
 }
 
 #[derive(Debug, Serialize)]
@@ -102,7 +103,11 @@ pub(super) async fn status(State(state): State<OpsState>) -> Response {
         failed_rooms: failed_rooms(&totals, &problems),
         problems: problems
             .into_iter()
-            .map(|finding| Problem { fails_check: finding.kind.fails_check(), finding })
+            .map(|finding| Problem {
+                fails_check: finding.kind.fails_check(),
+                runbook: finding.kind.runbook(),
+                finding,
+            })
             .collect(),
         players: Players { count: players, relayed: state.node.relayed_players() },
         store: state.manager.adapter().store_status(),

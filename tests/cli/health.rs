@@ -106,6 +106,8 @@ async fn unserved_rooms(arguments: &[&str]) {
     node.start();
 
     until_check_gives(node, 3, "unserved_type [type journal] [rooms journal:one]").await;
+    let status = ended(roomraft().args(["status", "--ops", &node.ops]).output().expect("the binary starts")).stdout;
+    assert!(status.contains("see src/guide/runbook.md#a-type-is-renamed\n"), "{status}");
     node.ready().await;
     node.http("/healthz").await.expect("the process works");
     let metrics = node.http("/metrics").await.expect("metrics");

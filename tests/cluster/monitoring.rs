@@ -170,6 +170,15 @@ async fn prometheus_evaluates_every_alert_and_panel() {
     until_active(&["RoomraftAllNodesDown"], true).await;
 }
 
+/// The suite `repository` checks that these links resolve.
+#[test]
+fn every_alert_links_to_the_manual() {
+    let text = fs::read_to_string(format!("{FILES}/alerts.yaml")).expect("the example");
+    for alert in text.split("- alert: ").skip(1) {
+        assert!(alert.contains("runbook: \"src/guide/"), "{alert}");
+    }
+}
+
 #[test]
 fn time_ranges_in_metric_queries_are_at_least_four_minutes() {
     for file in ["alerts.yaml", "dashboard.json"] {

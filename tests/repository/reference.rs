@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, fmt::Write, path::Path, process::Command};
 
+use roomraft::internals::ProblemKind;
 use serde_json::Value;
 
 use crate::manual::{GENERATED, ROOT, between, pages, read};
@@ -78,12 +79,12 @@ fn flag_table(entries: &[(&str, String)]) -> String {
 fn settings() -> String {
     let mut page = "A setting is a flag of `roomraft node` or of your game, a variable, or a key in the TOML file of `--config`: \
         `--server-id s1`, `ROOMRAFT_SERVER_ID=s1` or `server-id = \"s1\"`. Flags override variables, which override the file. \
-        Secrets have [variables without a flag][node in detail#environment-variables-without-a-flag].\n"
+        Secrets have [variables without a flag][operation#secrets-and-certificates].\n"
         .to_owned();
     for (heading, entries) in sections(&help("node")) {
         write!(page, "\n## {heading}\n{}", flag_table(&entries)).expect("a string");
     }
-    page + "\n[node in detail#environment-variables-without-a-flag]: ../node/README.md#environment-variables-without-a-flag\n"
+    page + "\n[operation#secrets-and-certificates]: operation.md#secrets-and-certificates\n"
 }
 
 fn commands() -> String {
@@ -136,7 +137,7 @@ fn problems() -> String {
     let source = read("src/health.rs");
     let variants = between(&source, "pub enum ProblemKind {\n", "\n}").next().expect("the enum").split("    /// ");
     let text = variants.collect::<String>().replace("    #[serde(other)]\n", "");
-    let (mut rows, mut docs) = (Vec::new(), String::new());
+    let (mut rows, mut docs, mut definitions) = (Vec::new(), String::new(), BTreeSet::new());
     for line in text.lines() {
         if let Some(variant) = line.strip_prefix("    ").and_then(|line| line.strip_suffix(',')) {
             let kind: String = variant
@@ -145,11 +146,10 @@ fn problems() -> String {
                 .flatten()
                 .collect();
             let (condition, remedy) = docs.split_once("///").expect("a condition and a remedy");
-            rows.push([
-                format!("`{}`", kind[1..].to_lowercase()),
-                condition.trim().to_owned(),
-                remedy.trim().to_owned(),
-            ]);
+            let kind = kind[1..].to_lowercase();
+            let (label, target) = runbook_link(&kind);
+            rows.push([format!("[`{kind}`][{label}]"), condition.trim().to_owned(), remedy.trim().to_owned()]);
+            definitions.insert(format!("[{label}]: {target}\n"));
             docs.clear();
         } else {
             write!(docs, " {}", line.trim()).expect("a string");
@@ -157,6 +157,20 @@ fn problems() -> String {
     }
     "`roomraft status`, the operators' page and the metric `roomraft_problems` show these. Each fails `status --check`, except `failing_view` and `overloaded_server`, so that a rollback or an update can continue.\n\n".to_owned()
         + &table(["Kind", "Condition", "Remedy"], rows)
+        + "\n"
+        + &definitions.into_iter().collect::<String>()
+}
+
+/// Returns the label and the target of the link to a problem's section, which must name that problem.
+fn runbook_link(kind: &str) -> (String, &'static str) {
+    let parsed: ProblemKind = serde_json::from_value(kind.into()).expect("a kind");
+    let target = parsed.runbook().trim_start_matches("src/guide/");
+    if let Some((_, anchor)) = target.split_once('#') {
+        let (page, heading) = (read("src/guide/runbook.md").to_lowercase(), anchor.replace('-', " ") + "\n");
+        let section = page.split("\n## ").find(|section| section.starts_with(&heading));
+        assert!(section.is_some_and(|text| text.contains(&format!("`{kind}`"))), "{target} does not name {kind}");
+    }
+    (target.replace(".md", ""), target)
 }
 
 fn routes() -> String {

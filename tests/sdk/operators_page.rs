@@ -176,6 +176,7 @@ async fn phone_in_chromium_shows_a_failed_edit_and_the_notice_of_a_tall_dialog()
     script("onRestore() { throw new Error('<b>no seats</b>') }");
     page.until("document.querySelector('#health').innerText.includes('<b>no seats</b>')", text).await;
     assert_eq!(page.run(&is_readable("#problems td:last-child")).await, Ok(true.into()));
+    page.until("document.querySelector('#problems').innerText.includes('runbook.md#a-hook-panics')", text).await;
 
     page.click(&place.room_id).await;
     page.until("document.querySelector('#room').open", text).await;

@@ -73,7 +73,7 @@ function showProblems(problems) {
     make("td", problem.count),
     make("td", problem.rooms.map(roomLink), "long"),
     make("td", problem.servers.join(", "), "long"),
-    make("td", problem.message, "long"),
+    make("td", [problem.message, make("div", `See ${problem.runbook}`)], "long"),
   ]));
 }
 
