@@ -83,7 +83,7 @@ impl Clock {
     }
 
     /// Milliseconds since 1970 by the wall clock, which may jump. A room's clock gives the cluster's time instead while
-    /// the system clock [disagrees](crate::room#clocks) with it.
+    /// the system clock [disagrees](crate::guide::runbook#a-clock-or-certificate-is-wrong) with it.
     pub fn wall_ms(&self) -> u64 {
         let system_ms = self.unchecked_ms();
         self.agreed_ms().filter(|agreed_ms| agreed_ms.abs_diff(system_ms) > TOLERANCE_MS).unwrap_or(system_ms)

@@ -30,7 +30,7 @@ x-settings: &settings
   ROOMRAFT_CAPACITY: 10000
   # The nodes share their cores, so moving rooms among them gains nothing.
   ROOMRAFT_OVERLOAD: avoid
-  # Read the guide's page on fast failover first.
+  # Read src/guide/cluster.md#fast-failover first.
   # ROOMRAFT_FAST_FAILOVER: "true"
 
 services:

@@ -1,5 +1,5 @@
 # Restores a backup from standard input into a new volume for the first pod of kubernetes.yaml.
-# The steps are in src/guide/emergencies.md#on-kubernetes. Keep the claim, the user and the image as they are in that manifest.
+# The steps are in src/guide/runbook.md#on-kubernetes. Keep the claim, the user and the image as they are in that manifest.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -169,7 +169,7 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     /// Parks a room that its owner could not restore, and records the reason. Each server may attempt the restore once
     /// per registration. After three attempts, only a newer release of the game may claim the room, unless
     /// [`retry_room`](Self::retry_room) is called. Fails with `Rejected(SnapshotMissing)` if the room has no snapshot.
-    /// The built-in backends also [retry](crate::room#rooms-that-fail) after a pause. Idempotent.
+    /// The built-in backends also [retry](crate::guide::runbook#a-room-has-failed) after a pause. Idempotent.
     async fn park_failed_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
         if let Some(extras) = self.extras() {
             return extras.adapter.park_failed_room(room, reason).await;

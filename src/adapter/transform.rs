@@ -15,7 +15,7 @@ pub trait SnapshotTransform: Send + Sync + 'static {
     /// Returns the bytes to store. The size limit applies to them. After an error, nothing is stored.
     fn encode(&self, room_id: &RoomId, plain: &[u8]) -> Result<Vec<u8>, Box<dyn Error + Send + Sync>>;
     /// Reverses [`encode`](Self::encode). It also gets what was stored before this transform was set. After an error,
-    /// the room [fails](crate::room#rooms-that-fail), and keeps its snapshot.
+    /// the room [fails](crate::guide::runbook#a-room-has-failed), and keeps its snapshot.
     fn decode(&self, room_id: &RoomId, stored: &[u8]) -> Result<Vec<u8>, Box<dyn Error + Send + Sync>>;
 }
 

@@ -86,7 +86,7 @@ impl RoomOrder {
 }
 
 impl DistributedRoomManager {
-    /// Returns the [report](crate::guide::troubleshooting#a-hook-panics) of the room's last panic or exception on this
+    /// Returns the [report](crate::guide::runbook#a-hook-panics) of the room's last panic or exception on this
     /// server. It contains players' data.
     pub fn panic_report(&self, room_id: &RoomId) -> Option<Value> {
         self.parts.local.shared.panic_reports.report(room_id)

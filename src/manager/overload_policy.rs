@@ -6,7 +6,7 @@
 #[non_exhaustive]
 pub enum OverloadPolicy {
     /// As `Avoid`. While it is overloaded, it also moves rooms to servers that have spare CPU and this policy. Only
-    /// this policy moves rooms from behind a [cut link](crate::guide::failures#half-broken-networks).
+    /// this policy moves rooms from behind a [cut link](crate::guide::guarantees#network-faults).
     Move,
     /// New rooms go to other servers while it is busy, and it takes no more rooms than fit into its memory.
     Avoid,

@@ -20,7 +20,7 @@ use crate::{
 
 impl DistributedRoomManager {
     /// Lets this server tell an abort of its process from a kill, so that a [room that crashes
-    /// servers](crate::room#a-hook-ends-the-process) is parked after three deaths instead of five. Call it before the
+    /// servers](crate::guide::guarantees#bugs-in-the-game) is parked after three deaths instead of five. Call it before the
     /// start.
     /// `roomraft node` and `Game` do so.
     ///

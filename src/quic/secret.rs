@@ -52,7 +52,7 @@ pub enum SecretError {
     /// A line has stray text, such as a comment or quotes.
     #[error(
         "line {line} of the cluster secret {problem}: give nothing but the secret. If running nodes use this text, first \
-         replace it on them in three steps: src/guide/emergencies.md#the-secret-has-leaked"
+         replace it on them in three steps: src/guide/runbook.md#the-secret-has-leaked"
     )]
     Malformed {
         /// The line's number, counted from 1.

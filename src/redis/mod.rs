@@ -142,7 +142,7 @@ impl RedisAdapter {
 
     /// Creates an adapter that keeps the node's id in a directory, instead of taking it from [`RedisOptions::node_id`].
     /// A restarted server then need not wait for its former lease. The directory also takes crash markers and
-    /// [lost rooms](crate::redis#rooms-that-are-not-stored-again). Creates it if necessary, and blocks briefly. Never
+    /// [lost rooms](crate::guide::runbook#rooms-are-kept-as-files). Creates it if necessary, and blocks briefly. Never
     /// copy it to another server.
     ///
     /// # Errors

@@ -13,7 +13,7 @@ use crate::{
 };
 
 impl<R: Room> TestRoom<R> {
-    /// Calls the hook of a [panic's report](crate::guide::troubleshooting#a-hook-panics) again, with the same player and
+    /// Calls the hook of a [panic's report](crate::guide::runbook#a-hook-panics) again, with the same player and
     /// input: `TestRoom::<Arena>::from_saved(report).repeat_panic(report)`. `report` is a `Value` or JSON text.
     ///
     /// # Panics

@@ -28,7 +28,7 @@ pub(crate) struct NoAnswer;
 impl RoomContext {
     /// Sends a [service](crate::guide::services) a write that needs no answer. See [`request`](Self::request).
     ///
-    /// The write is lost if this server lacks the service or a [limit](crate::room#limits-of-services) refuses it. The
+    /// The write is lost if this server lacks the service or a [limit](crate::guide::limits#services-and-web-backends) refuses it. The
     /// log and the status report that. `on_error` gets [`RequestError::NotHandled`] once for the hook, unless that is
     /// `on_error` itself or one of the room's last hooks.
     pub fn send_to_service(&self, service: &str, request_type: &str, data: &(impl Serialize + ?Sized)) {
