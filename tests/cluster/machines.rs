@@ -1,4 +1,4 @@
-//! Runs the manual's page on three machines. Each machine is a network namespace and a directory.
+//! Runs the manual's page on a cluster. Each machine is a network namespace and a directory.
 
 mod going_public;
 mod one_machine;
@@ -23,7 +23,7 @@ use test_support::{
     wait::until,
 };
 
-const PAGE: &str = "src/guide/three_machines.md";
+const PAGE: &str = "src/guide/cluster.md";
 
 const PREPARATION: &str = r"
 mkdir 10.0.0.{1,2,3}
@@ -111,7 +111,13 @@ async fn follow_the_page(roomraft: &str, kind: Kind) {
             step(heading);
         }
         if heading == "Stop" {
-            step("Start again");
+            step("Start");
+        }
+        // The stop has saved the last turn, so a backup has it. The embedded server has another data directory.
+        if heading == "Stop" && matches!(kind, Kind::Sync) {
+            for rehearsal in ["Back up", "Lose a machine", "Restore"] {
+                step(rehearsal);
+            }
         }
         players.push(world.play().await);
     }
@@ -119,8 +125,8 @@ async fn follow_the_page(roomraft: &str, kind: Kind) {
 
 /// Redis is in its default protected mode at first.
 fn move_to_redis(folder: &Path) {
-    let [dry_run, copy, start] =
-        ["Move to Redis", "Copy the rooms", "Start on Redis"].map(|heading| snippet(PAGE, heading, "sh"));
+    let [dry_run, copy, start] = ["Move to Redis", "Copy the rooms", "Start on Redis"]
+        .map(|heading| snippet("src/guide/redis.md", heading, "sh"));
     let script = format!(
         r"
         try() {{ {dry_run} }}

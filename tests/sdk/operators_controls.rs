@@ -149,7 +149,7 @@ async fn start(node: Node, folder: &Path, script: &str) -> Node {
 
 /// Starts the manual's nginx without its password. Returns the address of the page.
 async fn start_proxy(node: &Node, folder: &Path) -> (Running, String) {
-    let location = snippet("src/ops/README.md", "Behind a proxy", "nginx")
+    let location = snippet("src/guide/operation.md", "Behind a proxy", "nginx")
         .replace("127.0.0.1:9400", &node.ops)
         .replace("auth_basic ops", "auth_basic off");
     let paths = ["client_body", "proxy", "fastcgi", "scgi", "uwsgi"].map(|kind| [kind, "_temp_path temp;"].concat());

@@ -1,4 +1,4 @@
-//! Runs the manual's page on going public, with the proxies' files from `examples/deploy` and players in Chromium.
+//! Runs the manual's cluster behind a proxy, with the proxies' files from `examples/deploy` and players in Chromium.
 //!
 //! The namespaces have no route to the outside, so nothing reaches Let's Encrypt.
 
@@ -18,7 +18,7 @@ use test_support::{
 };
 
 use self::chromium::{Browser, Page};
-use super::{PAGE as THREE_MACHINES, is_inside, machines, metric, shell};
+use super::{PAGE, is_inside, machines, metric, shell};
 
 #[expect(dead_code, reason = "an example has a main function")]
 #[path = "../../../examples/arena.rs"]
@@ -27,7 +27,6 @@ mod arena;
 #[path = "../../sdk/chromium.rs"]
 mod chromium;
 
-pub(super) const PAGE: &str = "src/guide/going_public.md";
 const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/deploy");
 const IS_NODE: &str = "ARENA_TEST_NODE";
 const NOT_YET_STARTED: &str = "stop() { :; }; start() { :; }; healthy() { :; }\n";
@@ -165,7 +164,7 @@ async fn page_for_three_machines_counts_clicks_through_a_kill() {
     if is_inside("going_public::page_for_three_machines_counts_clicks_through_a_kill") {
         let (folder, browser) = (machines(&format!(r#"exec "{}" "$@""#, binary().display())), Browser::start());
         follow(folder.path(), &["Configure", "Start"]);
-        let (file, script) = (folder.path().join("page.html"), snippet(THREE_MACHINES, "Play", "js"));
+        let (file, script) = (folder.path().join("page.html"), snippet(PAGE, "Play", "js"));
         fs::write(&file, format!("<p id=text></p><script type=module>{script}</script>")).expect("written");
         let mut page = browser.open(&format!("file://{}", file.display())).await;
         page.until("onclick?.(), parseInt(text.textContent) > 0", "text.textContent").await;
@@ -291,7 +290,7 @@ fn assert_assets_are_compressed(folder: &Path) {
 
 fn follow(folder: &Path, headings: &[&str]) {
     for heading in headings {
-        shell(folder, &snippet(THREE_MACHINES, heading, "sh"));
+        shell(folder, &snippet(PAGE, heading, "sh"));
     }
 }
 

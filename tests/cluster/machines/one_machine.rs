@@ -14,10 +14,9 @@ use test_support::{
     wait::until,
 };
 
-use super::{
-    going_public::{PAGE, curl},
-    is_inside, machines, shell,
-};
+use super::{going_public::curl, is_inside, machines, shell};
+
+const PAGE: &str = "src/guide/one_machine.md";
 
 const BUILT_GAME: &str = r"
 mkdir -p dist/{web,rooms} 10.0.0.1/{etc/caddy,etc/systemd/system,usr/local/bin}
@@ -72,7 +71,7 @@ async fn match_on_one_machine_has_tls_and_survives_an_update() {
     let folder = machines(&format!(r#"exec "{}" "$@""#, binary().display()));
     let folder = folder.path();
     shell(folder, BUILT_GAME);
-    follow(folder, "One machine");
+    follow(folder, "Copy the game");
     follow(folder, "Start the node and Caddy");
     until_served(folder, "one\n").await;
 

@@ -8,12 +8,9 @@ use serde_json::json;
 use tempfile::TempDir;
 use test_support::{command::binary, manual::snippet, player::Player, process::http, wait::until};
 
-use super::{
-    Kind,
-    going_public::{PAGE, curl},
-    is_inside, machines, shell,
-};
+use super::{Kind, going_public::curl, is_inside, machines, shell};
 
+const PAGE: &str = "src/guide/containers.md";
 const IMAGE: &str = include_str!("../../../examples/deploy/Containerfile");
 const ON_LOOPBACK: &str = "the relay stays on loopback";
 
