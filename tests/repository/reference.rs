@@ -205,7 +205,7 @@ fn routes() -> String {
     page
 }
 
-/// Defines each link's label for rustdoc: `rooms#saving` is a page, and `raft in detail#files` a module's README.
+/// Defines each link's label for rustdoc: `rooms#calls` is a section of a page.
 fn rustdoc_links() -> String {
     let texts: Vec<_> = pages().filter(|page| page.starts_with(Path::new(ROOT).join("src"))).map(read).collect();
     let labels = texts
@@ -213,16 +213,8 @@ fn rustdoc_links() -> String {
         .flat_map(|text| text.lines())
         .filter_map(|line| Some(line.strip_prefix('[')?.split_once("]: ")?.0));
     let define = |label: &str| {
-        let (name, anchor) = label.split_at(label.find('#').unwrap_or(label.len()));
-        let path = match name.strip_suffix(" in detail") {
-            // The clients are no modules.
-            Some("js") => "guide::browser".to_owned(),
-            Some("csharp") => "guide::csharp".to_owned(),
-            Some(module) => format!("{module}{anchor}"),
-            None if name == "protocol" => format!("{name}{anchor}"),
-            None => format!("guide::{name}{anchor}"),
-        };
-        format!("[{label}]: crate::{path}\n")
+        let folder = if label.split('#').next() == Some("protocol") { "" } else { "guide::" };
+        format!("[{label}]: crate::{folder}{label}\n")
     };
     labels.collect::<BTreeSet<_>>().into_iter().map(define).collect::<String>() + "\n"
 }
