@@ -112,6 +112,8 @@ async fn unserved_rooms(arguments: &[&str]) {
     node.http("/healthz").await.expect("the process works");
     let metrics = node.http("/metrics").await.expect("metrics");
     assert!(metrics.as_str().is_some_and(|text| text.contains("problems{kind=\"unserved_type\"} 3\n")), "{metrics}");
+    let table = ended(roomraft().args(["rooms", "--ops", &node.ops]).output().expect("the binary starts")).stdout;
+    assert!(table.contains(" diary ") && !table.contains('$'), "{table}");
     for (query, expected) in [
         ("journal", json!([[named, "named", "journal"]])),
         ("diary&limit=1", json!([[private, "private", "diary"]])),
