@@ -53,7 +53,8 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
             room["state"] = "paused".into();
         }
     }
-    let fields = ["roomId", "definedType", "state", "serverId", "playerCount", "maxPlayers", "isLocked", "epoch", "key"];
+    let fields =
+        ["roomId", "definedType", "state", "serverId", "playerCount", "maxPlayers", "isLocked", "epoch", "key"];
     let header = ["room", "type", "state", "server", "players", "seats", "locked", "epoch", "key"];
     let columns = header.len() - usize::from(!has_keys);
     output::table(&header[..columns], output::rows(&answer["rooms"], &fields[..columns]));

@@ -142,13 +142,13 @@ async fn with_backend(script: &str, backend: Router) -> Cluster {
 #[tokio::test]
 async fn the_manuals_match_posts_its_score_when_it_ends() {
     let (posted, score) = watch::channel(Value::Null);
-    let store = async move |Json(event): Json<Value>| {
+    let webhook = async move |Json(event): Json<Value>| {
         if event["type"] == "finished" {
             posted.send_replace(event["data"].clone());
         }
     };
     let script = snippet("src/guide/services.md", "Writes that outlive the room", "js");
-    let cluster = with_backend(&script, Router::new().route("/", post(store))).await;
+    let cluster = with_backend(&script, Router::new().route("/", post(webhook))).await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     assert_eq!(ada.ask("score", Value::Null).await, Ok(json!(1)));
     ada.client.leave().await.expect("it leaves");
