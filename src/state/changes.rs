@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::{
-    counterparts::{counterparts, keys},
+    counterparts::{Children, counterparts, keys},
     tape::{Node, Tape},
 };
 
@@ -30,13 +30,6 @@ pub(super) struct Both<'a> {
     pub(super) new: &'a Tape,
     /// Whether both text buffers are identical, so that strings can be compared by offset and length.
     same_texts: bool,
-}
-
-/// The node ranges of the children that remain to be compared, in the old and the new [`Tape`].
-#[derive(Debug, Clone)]
-pub(super) struct Children {
-    pub(super) old: Range<usize>,
-    pub(super) new: Range<usize>,
 }
 
 impl<'a> Both<'a> {

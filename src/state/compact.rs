@@ -5,7 +5,8 @@
 use std::ops::Range;
 
 use super::{
-    changes::{Both, Change, Children},
+    changes::{Both, Change},
+    counterparts::Children,
     pattern::{Edit, Pattern, Scalars},
     shifts::{CostliestPair, Shifts},
     tape::{DOUBLE, INT, LARGE, Node, Number, SINGLE, Tape},

@@ -2,10 +2,17 @@
 
 use std::{collections::HashMap, ops::Range};
 
-use super::{changes::Children, tape::Tape};
+use super::tape::Tape;
 
 /// How many old keys are tried for a new one before it is looked up.
 const TRIES_MAX: usize = 4;
+
+/// The node ranges of the children that remain to be compared, in the old and the new [`Tape`].
+#[derive(Debug, Clone)]
+pub(super) struct Children {
+    pub(super) old: Range<usize>,
+    pub(super) new: Range<usize>,
+}
 
 /// Returns the node of each new key, and that of the same old key.
 ///

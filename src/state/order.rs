@@ -5,8 +5,7 @@
 //! patches yield.
 
 use super::{
-    changes::Children,
-    counterparts::counterparts,
+    counterparts::{Children, counterparts},
     tape::{Node, Tape},
 };
 

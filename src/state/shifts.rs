@@ -3,7 +3,8 @@
 //! Items have no ids, so they are recognised by their values. A wrong guess costs time, but never changes the result.
 
 use super::{
-    changes::{Both, Change, Children},
+    changes::{Both, Change},
+    counterparts::Children,
     tape::Node,
 };
 
