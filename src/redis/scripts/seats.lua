@@ -105,8 +105,14 @@ local function limit_seats(room, max, changes)
   return changes
 end
 
+-- A release reads too few of the room's fields for `change_room`.
 local function shrink(room) -- rare
-  change_room(room, limit_seats(room, room.shrinks_to, {}))
+  local space = space_index(room)
+  write_hash(room_key(room.id), room, limit_seats(room, room.shrinks_to, {}))
+  if space and not space_index(room) then
+    redis.call('ZREM', base .. space, member_of(room))
+  end
+  count_seats(room, 0, 0)
 end
 
 -- Frees a seat. If a player had joined, it has left the room now.
