@@ -86,9 +86,14 @@ impl LeaseKeeper {
             let registered = async {
                 let epoch = self.local.adapter.register_server(self.local.description()).await?;
                 let server = ServerEpoch { server_id: options.server_id.clone(), epoch };
+                let sent = Instant::now();
                 let lease = self.renew(&server).await?;
                 if !self.local.adapter.is_remote() {
                     self.catch_up(&server, lease).await?;
+                }
+                // The first regular heartbeat comes a whole period from now, which may be too late for this lease.
+                if sent.elapsed() > lease.renewal {
+                    self.local.shared.lease.heartbeat_now.notify_one();
                 }
                 Ok((server, lease))
             };
