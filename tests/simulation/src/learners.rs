@@ -52,6 +52,9 @@ fn play(cluster: &mut Cluster) -> Checked {
     for node in voters.iter().chain(&learners).chain([&leader]) {
         record_events(&cluster.nodes[*node], &arrivals);
     }
+    // Some nodes had applied these before they subscribed.
+    (0..BATCHED_MS).for_each(|_| cluster.step());
+    let earlier = arrivals.lock().last_key_value().map(|(revision, _)| *revision);
     check_reads_and_bans(&cluster.nodes[learners[0]], &cluster.nodes[leader]);
     check_reservations(&cluster.nodes[learners[1]], &cluster.nodes[learners[2]]);
     pass(cluster);
@@ -65,6 +68,7 @@ fn play(cluster: &mut Cluster) -> Checked {
         cluster.nodes[killed].crash(false);
         pass(cluster);
     }
+    arrivals.lock().retain(|revision, _| Some(*revision) > earlier);
     learners.iter().chain(&voters).try_for_each(|node| check_delays(cluster, &arrivals, *node))
 }
 
