@@ -1,9 +1,10 @@
 // Lists of 20 open rooms on Redis, beside few and many full ones.
 import { setTimeout as sleep } from "node:timers/promises"
 import { Cluster } from "../support/cluster.mjs"
-import { cpuTime, each, median, until } from "../support/work.mjs"
+import { cpuTime, each, median } from "../support/work.mjs"
 
 const OPEN = 20
+const SETTLE_MS = 5000
 const via = "WebSocket, Redis"
 
 /** @type {import("../run.mjs").Group} */
@@ -23,7 +24,9 @@ export default async function* (binary) {
   const fill = () => cluster.http("/roomraft/reserve", { roomType: "table", metadata: { map: "sand" }, players: [`p${full++}`], holdMs: 600_000 })
   for (const size of [200, 4000]) {
     await each(size - full, 16, fill)
-    await until("the end of the new rooms' work", () => isAtRest(cluster))
+    // Until the server has reported its new load, which makes Redis read its rooms.
+    await sleep(SETTLE_MS)
+    await cluster.rest(3000)
     yield { feature: "list 20 open rooms, beside full ones", via, size, cost: await cluster.cost(list({ ...withSpace, notLocked: true })) }
     yield { feature: "list them by space and an attribute", via, size, cost: await cluster.cost(list(onMap("ice"))) }
     const watchers = [await cluster.player(), await cluster.player()]
@@ -44,14 +47,4 @@ async function updateCost(cluster) {
     costs.push(ms / Math.max((await reads()) - before, 1))
   }
   return median(costs)
-}
-
-/** Measures the cost at rest, and says whether Redis has read hardly any record meanwhile.
- * @param {Cluster} cluster */
-async function isAtRest(cluster) {
-  const statistics = () => cluster.workspace.run("redis-cli", ["-u", String(cluster.redis?.url), "info", "commandstats"])
-  const reads = async () => Number(/cmdstat_hgetall:calls=(\d+)/.exec(await statistics())?.[1])
-  const before = await reads()
-  await cluster.rest(3000)
-  return (await reads()) - before < 100
 }
