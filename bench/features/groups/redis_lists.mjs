@@ -1,7 +1,7 @@
 // Lists of 20 open rooms on Redis, beside few and many full ones.
 import { setTimeout as sleep } from "node:timers/promises"
 import { Cluster } from "../support/cluster.mjs"
-import { cpuTime, each, median } from "../support/work.mjs"
+import { cpuTime, each } from "../support/work.mjs"
 
 const OPEN = 20
 const SETTLE_MS = 5000
@@ -41,10 +41,11 @@ export default async function* (binary) {
 async function updateCost(cluster) {
   const reads = () => cluster.metric("roomraft_gateway_list_reads_total")
   const costs = []
-  while (costs.length < 6) {
+  while (costs.length < 16) {
     const before = await reads()
     const { ms } = await cpuTime([Number(cluster.redis?.pid)], () => sleep(500))
     costs.push(ms / Math.max((await reads()) - before, 1))
   }
-  return median(costs)
+  // Some turns also have a read of all rooms, for a report of the load or a comparison.
+  return Math.min(...costs)
 }
