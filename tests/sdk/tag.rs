@@ -98,6 +98,7 @@ async fn page_in_chromium_handles_valid_and_dead_room_links() {
     cluster.nodes[0].kill();
     ben.until("!outage.hidden", TEXT).await;
     ben.speed_up(100).await;
+    // The match and the hall give up one after the other, and the lobby is shown in between.
+    ben.until("!enter.hidden", TEXT).await;
     ben.shows_in("#status", "server").await;
-    assert_eq!(ben.run("enter.hidden").await, Ok(json!(false)));
 }
