@@ -46,7 +46,7 @@ impl PeerHandler for RequestHandler {
             match request {
                 ApplicationRequest::Forward(batch) => {
                     // The forwarding node stops waiting after this timeout too.
-                    let proposed = timeout(COMMIT_MAX, self.leader.propose_for_another(batch)).await;
+                    let proposed = timeout(COMMIT_MAX, self.leader.propose(batch)).await;
                     let silence = || Err(ApplicationRefusal::Unknown("no quorum answered".to_owned()));
                     proposed
                         .unwrap_or_else(|_| silence())
