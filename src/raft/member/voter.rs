@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use openraft::{
     Instant as _, TokioInstant,
-    async_runtime::WatchReceiver,
     errors::{Fatal, RaftError},
     raft::{VoteRequest, VoteResponse},
 };
@@ -18,7 +17,7 @@ use crate::raft::{
     heartbeats::Heartbeats,
     storage::RaftHandle,
     timing::Timing,
-    types::{LogId, NodeNumber, TypeConfig, Vote, is_quorum},
+    types::{LogId, TypeConfig, Vote},
 };
 
 type Voted = Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>>;
@@ -55,18 +54,11 @@ impl Voter {
     pub(super) async fn pre_vote(&self, request: VoteRequest<TypeConfig>) -> Voted {
         let state = self.state().await?;
         let granted = !self.has_leader(&state) && request.last_log_id >= state.last && request.vote >= state.vote;
-        // A spare that misses the leader first lacks its last saves. With its vote, this node wins without a rival.
-        let is_ahead = request.last_log_id < state.last;
-        if is_ahead && !self.has_leader(&state) && self.is_quorum_with(request.vote.leader_id.node_id) {
+        // A spare that misses the leader first lacks its last saves. This node stands in its place.
+        if request.last_log_id < state.last && !self.has_leader(&state) {
             self.must_stand.notify_waiters();
         }
         Ok(VoteResponse::new(state.vote, state.last, granted))
-    }
-
-    fn is_quorum_with(&self, other: NodeNumber) -> bool {
-        let metrics = self.raft.server_metrics();
-        let metrics = metrics.borrow_watched();
-        is_quorum(&[metrics.id, other].into(), metrics.membership_config.get_joint_config())
     }
 
     /// Decides a real vote. In a leadership transfer, a live leader is no reason to refuse.
