@@ -42,7 +42,9 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     } else {
         explain(&plan);
         if arguments.yes {
-            output::line("done: start this node again, then the others with empty data directories");
+            output::line(
+                "done: start this node again, then the others with empty data directories and it among their --peers",
+            );
         }
     }
     if arguments.yes || arguments.check {

@@ -59,8 +59,8 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
         Some(folder) => {
             let folder = folder.display();
             output::line(&format!(
-                "{folder} is the first node of a new cluster. Start it with `roomraft node --data-dir {folder}`, then the \
-                 other nodes with empty data directories and this one among their --peers"
+                "{folder} is the first node of a new cluster. Start it with your usual settings and `--data-dir {folder}`, \
+                 then the other nodes with empty data directories and this one among their --peers"
             ));
         }
     }

@@ -95,7 +95,10 @@ impl MemberMonitor {
         // The nodes do not all search at the same members first.
         for turn in usize::from(self.own.node.to_le_bytes()[0]).. {
             let (members, leader) = self.members();
-            if let Some(member) = leader.filter(|_| leader != logged_leader).and_then(|leader| members.get(&leader)) {
+            if let Some(member) = leader.filter(|_| leader != logged_leader).and_then(|leader| members.get(&leader))
+                // A restored node has no name in the membership until it has published its own.
+                && !member.server_id.is_empty()
+            {
                 info!(leader = member.server_id, "the cluster has a new leader");
                 logged_leader = leader;
             }
