@@ -167,7 +167,7 @@ pub(super) fn operators_token(secret_file: Option<&Path>) -> Result<String, Fail
     }
     secret(secret_file).map_err(unusable)?.map(|secret| secret.ops_token()).ok_or_else(|| {
         let fix = "give --secret-file the file of the cluster secret, or set ROOMRAFT_SECRET or ROOMRAFT_OPS_TOKEN";
-        Failure::Configuration(format!("this needs the operators' token: {fix}"))
+        Failure::Configuration(format!("this needs the operators' token: {fix} (`dev` accepts any token)"))
     })
 }
 
