@@ -1,8 +1,11 @@
 //! `TestCluster` simulates crashes, partitions and updates for game authors.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use roomraft::{game::TestCluster, prelude::*};
+use roomraft::{
+    game::{TestCluster, TestRoom},
+    prelude::*,
+};
 
 #[derive(Deserialize)]
 enum Input {
@@ -145,4 +148,41 @@ async fn idle_player_reconnects_when_its_room_moves_off_a_paused_server() {
     ada.sees(|state| state["ticks"].as_u64() > Some(10)).await;
     cluster.pause(ada.server(), Duration::from_secs(3)).await;
     ada.sees(|state| state["ticks"].as_u64() > Some(20)).await;
+}
+
+#[test]
+fn restored_test_room_keeps_the_fields_of_a_newer_release_as_a_server_does() {
+    let newer = TestRoom::<Second>::from_saved(json!({ "score": 4, "best": 3 })).saved();
+    let rolled_back = TestRoom::<First>::from_saved(newer).saved();
+    assert_eq!(TestRoom::<Second>::from_saved(rolled_back).best, 3);
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Hands(BTreeMap<PlayerId, u32>);
+
+impl Room for Hands {
+    type Input = Input;
+
+    fn on_input(&mut self, _: &mut RoomContext, player: &Player, Input::Score(card): Input) -> Result<(), RoomError> {
+        self.0.insert(player.id().clone(), card);
+        Ok(())
+    }
+
+    fn view(&self) -> impl Serialize {
+        self.0.len()
+    }
+
+    fn view_for(&self, player: &PlayerId) -> impl Serialize {
+        self.0.get(player)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn player_of_a_cluster_sees_its_private_view() {
+    let cluster = TestCluster::start::<Hands>("cards", 1).await;
+    let (mut ada, mut ben) = (cluster.join("ada").await, cluster.join("ben").await);
+    ada.say("score", 7).await;
+    ben.say("score", 2).await;
+    assert_eq!(ada.sees_alone(Value::is_number).await, 7);
+    assert_eq!(ben.sees_alone(Value::is_number).await, 2);
 }

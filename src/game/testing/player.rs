@@ -166,14 +166,26 @@ impl TestPlayer {
     /// # Panics
     /// If that does not happen within a minute.
     pub async fn sees(&mut self, wanted: impl Fn(&Value) -> bool) -> Value {
+        self.wait_for(|seen| &seen.shown.state, wanted).await
+    }
+
+    /// Like [`sees`](Self::sees), for the player's private view from [`view_for`](crate::game::Room::view_for).
+    ///
+    /// # Panics
+    /// If no such view arrives within a minute.
+    pub async fn sees_alone(&mut self, wanted: impl Fn(&Value) -> bool) -> Value {
+        self.wait_for(|seen| &seen.shown.own, wanted).await
+    }
+
+    async fn wait_for(&mut self, part: fn(&Seen) -> &Value, wanted: impl Fn(&Value) -> bool) -> Value {
         let outcome = timeout(TIMEOUT, async {
-            while !wanted(&self.seen.shown.state) {
+            while !wanted(part(&self.seen)) {
                 self.listen().await;
             }
         });
         let in_time = outcome.await.is_ok();
-        assert!(in_time, "{} timed out waiting for a state; last state: {}", self.id(), self.seen.shown.state);
-        self.seen.shown.state.clone()
+        assert!(in_time, "{} timed out waiting for a state; last state: {}", self.id(), part(&self.seen));
+        part(&self.seen).clone()
     }
 
     /// Waits for a message of this type and returns its data. Discards earlier messages.

@@ -42,7 +42,10 @@ impl<R: Room> TestRoom<R> {
             }
         };
         let mut room = Self::bare(None, shared, Clock::manual(start_ms));
+        // With a release number, the room keeps unknown fields as on a server. `saved` need not show that number.
+        room.stage.context.release.own = Some(0);
         room.restore(&state.to_string(), players.into_iter().map(Into::into).collect(), &SavedLogins::default());
+        room.stage.context.release.own = None;
         room
     }
 
