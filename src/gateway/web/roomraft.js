@@ -146,21 +146,23 @@ void 0:a.roomType;return{name:r,input:{...a,roomType:s,roomId:t,reservation:i}}}
 ...e.input,unreachable:t}}}var STEP={descend:2,numbers:3,remove:4,insert:5,repeat:6},KEYS=new WeakMap,SMALL_KEYS_MAX=128,Reader=class{#names=[];#at=4;#bytes;#view;#options;constructor(e,t={}){
 this.#options=t,this.#bytes=new Uint8Array(e),this.#view=new DataView(e),this.isState=String.fromCharCode(...this.#bytes.subarray(0,3))==="$rf",this.isOwn=this.#bytes[3]>
 1}read(e){let t=this.#read(e);if(this.#at>this.#bytes.length)throw new RangeError("a state is cut short");return t}#read(e){if(this.#bytes[3]%2){let t=this.#number(
-0,!1),i=new this.constructor(this.#view.buffer);return i.#at=this.#at,this.#at+=t,e=this.#writable(e),{value:e,changes:this.#change(e,i)}}return e=this.
-#value(),{value:e,changes:e}}#change(e,t){let i=Array.isArray(e)?void 0:KEYS.get(e)??Object.keys(e),r=!1,a={};for(let s=0,$=0;;){let n=t.#number(0,!1),o=n%8;if(s+=(n-o)/8,!o)break;
-(o===STEP.insert||o===STEP.remove)&&(r=!0);let p=o===STEP.numbers||o===STEP.remove||o===STEP.repeat?t.#bytes[t.#at++]:8;if(o===STEP.remove){let h=(i??e).splice(s,p>>3);for(let v of i?h:
-[])delete e[v],a[own(a,v)]=null;continue}o===STEP.insert&&(i?i.splice(s,0,this.#key()):e.splice(s,0,null));for(let h=s+(p>>3);s<h;s++){let v=i?own(e,own(a,i[s])):s,l=t.#at;o===STEP.descend&&
-($=l),o===STEP.repeat&&(t.#at=$),o===STEP.descend||o===STEP.repeat?a[v]=this.#change(e[v]=this.#writable(e[v]),t):a[v]=e[v]=o===STEP.numbers?this.#number(p%8):this.#value(),
-o===STEP.repeat&&(t.#at=l)}}return r&&i&&this.#noteOrder(e,i),this.#seal(e),r&&!i?Array.from(e):a}#writable(e){if(!this.#options.immutableState&&Object.isExtensible(
-e))return e;if(Array.isArray(e))return Array.from(e);let t=KEYS.get(e),i=t&&t.length>SMALL_KEYS_MAX?largeCopy(e):{...e};return t&&KEYS.set(i,t),i}#noteOrder(e,t){let i=this.#options.freezeState&&
-t.length<=SMALL_KEYS_MAX&&Object.keys(e);i&&t.every((r,a)=>r===i[a])?KEYS.delete(e):KEYS.set(e,t)}#seal(e){return this.#options.freezeState?Object.freeze(e):e}#value(){let e=this.
-#bytes[this.#at++];if(e<5)return this.#number(e);if(e<8)return[null,!1,!0][e-5];let t=this.#number(0,!1);if(e===8)return this.#text(t);if(e===9)return this.#seal(
-Array.from({length:t},()=>this.#value()));let i=Array.from({length:t},()=>""),r={};return i.forEach((a,s)=>r[own(r,i[s]=this.#key())]=this.#value()),this.#noteOrder(r,i),
-this.#seal(r)}#key(){let e=this.#number(0,!1);return e%2?this.#names[(e-1)/2]??=this.#text(this.#number(0,!1)):this.#text(e/2)}#text(e){
-return decodeUtf8(this.#bytes,this.#at,this.#at+=e)}#number(e,t=!0){if(e===1)return this.#view.getFloat32((this.#at+=4)-4,!0);if(e===2)return this.#view.
-getFloat64((this.#at+=8)-8,!0);let i=0;for(let r=1,a=128;a>127;r*=128)i+=(a=this.#bytes[this.#at++])%128*r;return t&&(i=i%2?-(i+1)/2:i/2),e?i/(e===3?10:100):i}};function largeCopy(e){
-let t=Object.create(null);for(let i of Object.keys(e))t[i]=e[i];return Object.setPrototypeOf(t,Object.prototype)}function updated(e,{data:t,whole:i,patch:r=!1,nulls:a=[]},{freezeState:s}){let $=i?t:a.
-reduce(withNull,merged(e,t,r));return s?frozen($,e):$}function frozen(e,t){if(e===t||Object(e)!==e)return e;for(let i of Object.keys(e))frozen(e[i],t?.[i]);return Object.freeze(e)}function merged(e,t,i){
+0,!1),i=new this.constructor(this.#view.buffer);i.#at=this.#at,this.#at+=t;let r={value:e,changes:e};return r.changes=this.#change(r,"value",i),r}return e=this.
+#value(),{value:e,changes:e}}#change(e,t,i){let r=e[t],a=KEYS.get(r),s=Array.isArray(r)?void 0:a??Object.keys(r),$=s&&s.length>SMALL_KEYS_MAX,n=$?Object.create(null):{},o=a&&this.#options.
+freezeState?a.list??=valuesOf(r,a):this.#writable(r,$),p=Array.isArray(o),h=!1;for(let v=0,u=0;;){let f=i.#number(0,!1),l=f&7;if(v+=f>>3,!l)break;(l===STEP.insert||l===STEP.remove)&&(h=
+!0);let c=l===STEP.numbers||l===STEP.remove||l===STEP.repeat?i.#bytes[i.#at++]:8;if(l===STEP.remove){p&&o.splice(v,c>>3);for(let m of s?.splice(v,c>>3)??[])p||delete o[m],n[own(n,m)]=null;
+continue}l===STEP.insert&&s?.splice(v,0,this.#key()),l===STEP.insert&&p&&o.splice(v,0,null);for(let m=v+(c>>3);v<m;v++){let d=s?own(n,s[v]):v,g=p?v:own(o,d),w=i.#at;l===STEP.descend&&(u=
+w),l===STEP.repeat&&(i.#at=u),l===STEP.descend||l===STEP.repeat?n[d]=this.#change(o,g,i):n[d]=o[g]=l===STEP.numbers?this.#number(c&7):this.#value(),l===STEP.repeat&&(i.
+#at=w)}}return s&&p?o=objectOf(s,o):s&&h&&this.#options.freezeState&&(o=objectOf(s,valuesOf(o,s))),s&&h?this.#noteOrder(o,s):a&&o!==r&&KEYS.set(o,a),e[t]=this.#seal(o),
+$&&Object.setPrototypeOf(n,Object.prototype),h&&!s?Array.from(o):n}#writable(e,t){if(!this.#options.immutableState&&Object.isExtensible(e))return e;if(Array.isArray(e))return Array.from(
+e);if(!t)return{...e};let i=Object.keys(e);return objectOf(i,valuesOf(e,i))}#noteOrder(e,t){let i=this.#options.freezeState&&t.length<=SMALL_KEYS_MAX&&Object.keys(e);(!i||t.some((r,a)=>r!==
+i[a]))&&KEYS.set(e,t)}#seal(e){return this.#options.freezeState?Object.freeze(e):e}#value(){let e=this.#bytes[this.#at++];if(e<5)return this.#number(e);
+if(e<8)return[null,!1,!0][e-5];let t=this.#number(0,!1);if(e===8)return this.#text(t);if(e===9)return this.#seal(Array.from({length:t},()=>this.#value()));let i=Array.from(
+{length:t},()=>""),r={};return i.forEach((a,s)=>r[own(r,i[s]=this.#key())]=this.#value()),this.#noteOrder(r,i),this.#seal(r)}#key(){let e=this.#number(0,
+!1);return e%2?this.#names[(e-1)/2]??=this.#text(this.#number(0,!1)):this.#text(e/2)}#text(e){return decodeUtf8(this.#bytes,this.#at,this.#at+=
+e)}#number(e,t=!0){if(e===1)return this.#view.getFloat32((this.#at+=4)-4,!0);if(e===2)return this.#view.getFloat64((this.#at+=8)-8,!0);let i=0;for(let r=1,a=128;a>
+127;r*=128)i+=(a=this.#bytes[this.#at++])%128*r;return t&&(i=i%2?-(i+1)/2:i/2),e?i/(e===3?10:100):i}};function valuesOf(e,t){return t.map(i=>e[i])}function objectOf(e,t){let i=e.length>
+SMALL_KEYS_MAX?Object.create(null):{};for(let r=0;r<e.length;r++)i[own(i,e[r])]=t[r];return Object.setPrototypeOf(i,Object.prototype)}function updated(e,{data:t,whole:i,patch:r=!1,nulls:a=[]},{freezeState:s}){
+let $=i?t:a.reduce(withNull,merged(e,t,r));return s?frozen($,e):$}function frozen(e,t){if(e===t||Object(e)!==e)return e;for(let i of Object.keys(e))frozen(e[i],t?.[i]);return Object.freeze(e)}function merged(e,t,i){
 if(Object(t)!==t||Array.isArray(t))return t;let r=Object(e)!==e||Array.isArray(e)?{}:{...e};for(let a in t)t[a]===null?delete r[a]:r[own(r,a)]=i?merged(r[a],t[a],!0):t[a];return r}function withNull(e,[
 t,...i]){return{...e,[t]:i.length?withNull(e[t],i):null}}function keepWritable(e,t,i=!0){for(let r of t){let a=e[r];Object.defineProperty(e,r,{get:()=>a,set(s){a=s},enumerable:i})}}var MEMORY=Symbol("\
 memory"),RECONNECT_TIMEOUT_MS=6e4,HIDDEN_OUTAGE_MS=18e4,LEAVE_TIMEOUT_MS=3e3,LEAVE_RETRY_MS=250,SHORT_LIVED_MS=2e3,OWN_STATE_WAIT_MS=1e3,WAKE_EVENTS=["online","pageshow","visibilitychange"],Room=class{id="";playerId="";token="";state;own;#status="\
@@ -203,9 +205,9 @@ p)),$}async #reconnect(e,t){if(this.#leaving&&this.#requests.isIdle)return this.
 r&&(this.#tolerance=Math.min(this.#tolerance*2,4));let{addresses:s,capabilities:$}=this.#config;a&&s.onFailed(i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),
 o=!t&&Date.now()-this.#connectedAt<SHORT_LIVED_MS;if(this.#shortLivedCount=o?this.#shortLivedCount+1:0,this.#setStatus("reconnecting",e,this.#disconnect()),this.
 status!=="reconnecting")return;let p=this.#search=new Search(this.#config,r?[i]:[],this.#relayedPast),h={remembers:!0,lastSend:this.#outbox.lastNumber,playerData:this.#playerData},
-v=this.token?{name:"ReconnectRoom",input:{sessionToken:this.token,...h,...$}}:{name:"JoinRoom",input:{roomId:this.id,watch:!0,playerData:this.#playerData,...$}},l=Date.now(),u=()=>globalThis.document?.
-hidden&&Date.now()-l<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await p.backOff(this.#shortLivedCount*1e3),await this.#takeSeat(p,v,n,RECONNECT_TIMEOUT_MS,u)}catch(f){this.#finish(
-f)}}#finish(e){if(this.#status!=="left"){for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.
+v=this.token?{name:"ReconnectRoom",input:{sessionToken:this.token,...h,...$}}:{name:"JoinRoom",input:{roomId:this.id,watch:!0,playerData:this.#playerData,...$}},u=Date.now(),f=()=>globalThis.document?.
+hidden&&Date.now()-u<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await p.backOff(this.#shortLivedCount*1e3),await this.#takeSeat(p,v,n,RECONNECT_TIMEOUT_MS,f)}catch(l){this.#finish(
+l)}}#finish(e){if(this.#status!=="left"){for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.
 id,e),this.#settleFirstState(e),this.#requests.giveUpAll(e?.detail??"the player has left the room"),this.#setStatus("left",e,this.#disconnect().concat(this.#outbox.
 giveUp()),this.#outbox.drain())}}#disconnect(){let e=this.#link;return this.#link=void 0,this.#moments.reset(),e?.close(),e?this.#outbox.onClosed(e):[]}#setStatus(e,t,i=[],r=[]){
 this.#status=e,notify(this.#statusHandlers,e,{error:t,uncertain:withoutRequests(toMessages(i)),unsent:toMessages(r)})}#abandon(){this.#search?.abandon(),this.#search=
@@ -215,9 +217,9 @@ function canKeepSeats(){try{return isPage()&&!!globalThis.sessionStorage}catch{r
 sessionStorage,t=globalThis.document?.wasDiscarded,i=e.getItem(RELOAD_KEY)??(t?e.getItem(DISCARD_KEY):null);this.#store(RELOAD_KEY,!1),globalThis.addEventListener("pageshow",()=>this.#store(
 RELOAD_KEY,!1)),globalThis.addEventListener("pagehide",()=>this.#store(RELOAD_KEY,!0)),globalThis.addEventListener("visibilitychange",()=>this.#storeIfHidden()),this.#seats=new Set(
 JSON.parse(i??"[]")),this.#storeIfHidden()}catch{warn("keepSeat needs a page with sessionStorage")}}async take({urls:e,book:t,login:i,timeoutMs:r,call:a,signal:s,newSeat:$,seatName:n,resume:o,
-enter:p}){if(s&&(await s).aborted)return p();let h=d=>JSON.stringify([e,d]),v=[a,{code:normalized(a.roomId??"")}].map(h),l=!$&&namedSeat(n)||[],u=()=>Array.from(this.#seats).concat(l).filter(d=>!this.
-#inUse.has(d)&&v.some(w=>d.keys.includes(w)));i&&u().length&&await i.refresh(r);let f=u().find(d=>!i||(d.user??0)===i.user);$&&await(this.#givingUp=Promise.all([this.#givingUp,
-f&&this.#giveUp(f,o)]));let c=(f&&!$?await this.#resume(f,o):void 0)??await p(),m={keys:Array.from(PRIVATE_ID.exec(c.id)??[],d=>h({code:normalized(d)})).concat(h(a),h({roomId:c.id})),token:c.
+enter:p}){if(s&&(await s).aborted)return p();let h=d=>JSON.stringify([e,d]),v=[a,{code:normalized(a.roomId??"")}].map(h),u=!$&&namedSeat(n)||[],f=()=>Array.from(this.#seats).concat(u).filter(d=>!this.
+#inUse.has(d)&&v.some(g=>d.keys.includes(g)));i&&f().length&&await i.refresh(r);let l=f().find(d=>!i||(d.user??0)===i.user);$&&await(this.#givingUp=Promise.all([this.#givingUp,
+l&&this.#giveUp(l,o)]));let c=(l&&!$?await this.#resume(l,o):void 0)??await p(),m={keys:Array.from(PRIVATE_ID.exec(c.id)??[],d=>h({code:normalized(d)})).concat(h(a),h({roomId:c.id})),token:c.
 token,team:c.team,user:i?.user};return storeNamedSeat(n,m),this.#add(c,{...m,get memory(){return c[MEMORY]},get addresses(){return t.remember(c.address)}}),c}#add(e,t){this.#seats.
 add(t),this.#inUse.add(t),this.#storeIfHidden(),e.onStatus((i,{error:r})=>{i==="left"&&(isTemporary(r)?this.#inUse:this.#seats).delete(t),this.#storeIfHidden()})}async #resume(e,t){
 let i;this.#inUse.add(e);try{i=Object.assign(await t(e),{team:e.team})}catch(r){if(this.#inUse.delete(e),isTemporary(r))throw r}return this.#seats.delete(e),i}async #giveUp(e,t){
@@ -256,9 +258,9 @@ removeEventListener("abort",this.#stop)}}get #isEnded(){return this.#replaced||t
 ()=>{}),this.#search?.stop()};#others(){return Array.from(this.#config.singleSearches??[]).filter(e=>e!==this)}#replaceOthers(e){for(let t of this.#others().filter(
 i=>!e||i.#input.queue===e))t.#replaced=replaced(),t.#stop()}#throwIfAborted(){if(this.#replaced)throw this.#replaced;throwIfAborted(this.#signal)}async #wait(e,t){
 let{addresses:i,pastMatches:r}=this.#config,a={name:"FindMatch",input:{...this.#input,addresses:!0,reasons:!0,resume:this.#resume,formerRooms:r.roomIds}},{link:s}=await e.run(a,
-i.ordered(),t);this.#link=s;let $=await new Promise((n,o)=>{let p=(h,v)=>{if(h==="$match"&&n(v),h==="$unmatched"&&o(failure(v.code,v.message,v.reason)),h!=="$waiting")return;let{resume:l=this.
-#resume,...u}=v;this.#resume=l,this.#onWait&&notify([this.#onWait],u)};s.listen(p,()=>n(void 0))});return!$&&!this.#isEnded&&i.onFailed(s.url),$}async #join({
-roomId:e,reservation:t,team:i}){let{capabilities:r,pastMatches:a,singleSearches:s}=this.#config,$={roomId:e,reservation:t,playerData:this.#playerData,...r},n=(v,l)=>{a.add(v),l?.reason===
+i.ordered(),t);this.#link=s;let $=await new Promise((n,o)=>{let p=(h,v)=>{if(h==="$match"&&n(v),h==="$unmatched"&&o(failure(v.code,v.message,v.reason)),h!=="$waiting")return;let{resume:u=this.
+#resume,...f}=v;this.#resume=u,this.#onWait&&notify([this.#onWait],f)};s.listen(p,()=>n(void 0))});return!$&&!this.#isEnded&&i.onFailed(s.url),$}async #join({
+roomId:e,reservation:t,team:i}){let{capabilities:r,pastMatches:a,singleSearches:s}=this.#config,$={roomId:e,reservation:t,playerData:this.#playerData,...r},n=(v,u)=>{a.add(v),u?.reason===
 "unfilled"&&a.keepWait(this.#input.queue,this.#resume)},o=Room.enter(this.#config,{name:"JoinRoom",input:$},{onEnd:n}).then(v=>(this.#isEnded||this.#replaceOthers(),
 v)),p=setTimeout(()=>this.#link?.close(),LINGER_MS);this.#joining=o.catch(()=>{}).then(()=>{clearTimeout(p),this.#link?.close(),this.#joining=void 0});let h=await o.catch(
 v=>{if(!(v.code==="NOT_FOUND"||isTemporary(v)))throw a.add(e),v});if(h){if(s&&a.add(e),!this.#isEnded)return Object.assign(h,{team:i});await h.leave()}}};function replaced(){return new RoomraftError(
@@ -272,8 +274,8 @@ function createClient(e,t={}){return new Client(e,t)}var Client=class{#config;#w
 WebSocket,token:r,timeoutMs:a=DEFAULT_TIMEOUT_MS}=t,s=[e??[]].flat().map(resolveAddress);if(!s.length)throw new TypeError("a Client needs the address of a server, such as wss://play.example.com");if(!i)
 throw new TypeError("there is no WebSocket here: pass a class, as in new Client(address, { WebSocket })");if(!(a>0))throw new TypeError("timeoutMs must be a positive number");let $=Math.max(a,DEFAULT_TIMEOUT_MS),
 n=i===globalThis.WebSocket&&/Firefox\//.test(globalThis.navigator?.userAgent),o=n?new Probe:void 0;(t.keepSeat??canKeepSeats())&&(this.#keptSeats=keptSeats()),this.#keptSeats&&!t.keepSeat&&
-(this.#login=new Login(r,s)),this.#urls=s.map(withoutQuery);let p=new AddressBook(s),{immutableState:h=!0,freezeState:v=h,listShifts:l=!0,keepMessages:u=!0,singleSearch:f=!0}=t,c={pastMatches:new PastMatches,
-singleSearches:f?new Set:void 0},m={...CAPABILITIES,listShifts:l?!0:void 0},d={immutableState:h||v,freezeState:v,keepMessages:u,capabilities:m};this.#config={Socket:i,token:this.#login?.
+(this.#login=new Login(r,s)),this.#urls=s.map(withoutQuery);let p=new AddressBook(s),{immutableState:h=!0,freezeState:v=h,listShifts:u=!0,keepMessages:f=!0,singleSearch:l=!0}=t,c={pastMatches:new PastMatches,
+singleSearches:l?new Set:void 0},m={...CAPABILITIES,listShifts:u?!0:void 0},d={immutableState:h||v,freezeState:v,keepMessages:f,capabilities:m};this.#config={Socket:i,token:this.#login?.
 token??r,addresses:p,...d,timeoutMs:a,attemptMs:$,handshakeMs:0,isFirefox:n,probe:o,...c}}get[Symbol.toStringTag](){return"Client"}joinOrCreate(e,t={}){return this.#joinByType({roomType:e},t)}create(e,t={}){
 return this.#joinByType({create:e},{...t,newSeat:t.newSeat??!0})}async join(e,t={}){return checkOptions(t,JOIN_OPTIONS),this.#join({roomId:INVITATION.exec(e)?.[1]??e,playerData:t.playerData},
 t)}async joinNamed(e,t,i={}){return checkOptions(i,JOIN_OPTIONS),this.#join({roomType:e,roomKey:t??"",playerData:i.playerData},i)}async watch(e,t={}){return checkOptions(t,WATCH_OPTIONS),this.

@@ -69,6 +69,22 @@ for (const [kind, nameOf] of Object.entries(NAMES)) {
   }
 }
 
+test("by default, a state has its keys in the server's order, and earlier states stay as they were", async () => {
+  for (const count of [1, 4, 120, 300]) {
+    const network = new Network({ a: {} })
+    const [room, fields] = [await network.join("a"), new Fields(count, (id) => (id === 1 ? "__proto__" : `k${id}`))]
+    network.last.onmessage(fields.whole())
+    const history = Array.from({ length: 100 }, () => {
+      network.last.onmessage(fields.change()[0])
+      return [room.state, Array.from(fields.entries)]
+    })
+    for (const [state, entries] of history) {
+      assert.deepEqual(Object.entries(state), entries)
+      assert.ok(Object.isFrozen(state))
+    }
+  }
+})
+
 test("a field that the page adds to an unfrozen state shifts no other", async () => {
   const network = new Network({ a: {} })
   const room = await network.join("a", { freezeState: false })

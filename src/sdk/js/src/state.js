@@ -3,14 +3,19 @@ import { own } from "./json.js"
 import { decodeUtf8 } from "./utf8.js"
 
 /** @typedef {Pick<import("roomraft").ClientOptions, "immutableState" | "freezeState">} StateOptions */
+/**
+ * @typedef {string[] & { list?: unknown[] }} Keys All versions of an object share them. If it is frozen, a patch changes the `list`
+ * of its values, and builds the next version from that. To change a copy would look up each key three more times.
+ */
 
 const STEP = { descend: 2, numbers: 3, remove: 4, insert: 5, repeat: 6 }
 /**
  * The keys of the objects in a state, in the order of the server. An entry costs more than the patch of a small object, so
  * one that is frozen with its keys in that order has none.
- * @type {WeakMap<object, string[]>}
+ * @type {WeakMap<object, Keys>}
  */
 const KEYS = new WeakMap()
+/** V8 keeps a larger object as a hash table. It is slow to spread, and faster to fill before it has a prototype. */
 const SMALL_KEYS_MAX = 128
 
 /** Reads one message with a state, or with its changes. `src/protocol/README.md` describes the bytes. */
@@ -48,75 +53,86 @@ export class Reader {
       const steps = new /** @type {typeof Reader} */ (this.constructor)(this.#view.buffer)
       steps.#at = this.#at
       this.#at += length
-      value = this.#writable(value)
-      return { value, changes: this.#change(value, steps) }
+      const next = { value, changes: value }
+      next.changes = this.#change(next, "value", steps)
+      return next
     }
     value = this.#value()
     return { value, changes: value }
   }
 
   /**
-   * Changes a list or an object.
-   * @param {any} target
+   * Changes or replaces the list or object `parent[name]`, and returns the changes.
+   * @param {any} parent
+   * @param {string | number} name
    * @param {Reader} steps
    */
-  #change(target, steps) {
-    const keys = Array.isArray(target) ? undefined : (KEYS.get(target) ?? Object.keys(target))
+  #change(parent, name, steps) {
+    const old = parent[name]
+    const noted = KEYS.get(old)
+    const keys = Array.isArray(old) ? undefined : (noted ?? Object.keys(old))
+    const isLarge = keys && keys.length > SMALL_KEYS_MAX
+    const changes = isLarge ? Object.create(null) : {}
+    let target = noted && this.#options.freezeState ? (noted.list ??= valuesOf(old, noted)) : this.#writable(old, isLarge)
+    const isList = Array.isArray(target)
     let hasShifted = false
-    /** @type {any} */
-    const changes = {}
     for (let at = 0, last = 0; ; ) {
       const step = steps.#number(0, false)
-      const action = step % 8
-      at += (step - action) / 8
+      const action = step & 7
+      at += step >> 3
       if (!action) break
       if (action === STEP.insert || action === STEP.remove) hasShifted = true
       const packed = action === STEP.numbers || action === STEP.remove || action === STEP.repeat ? steps.#bytes[steps.#at++] : 8
       if (action === STEP.remove) {
-        const removed = (keys ?? target).splice(at, packed >> 3)
-        for (const key of keys ? removed : []) {
-          delete target[key]
+        if (isList) target.splice(at, packed >> 3)
+        for (const key of keys?.splice(at, packed >> 3) ?? []) {
+          if (!isList) delete target[key]
           changes[own(changes, key)] = null
         }
         continue
       }
-      if (action === STEP.insert) keys ? keys.splice(at, 0, this.#key()) : target.splice(at, 0, null)
+      if (action === STEP.insert) keys?.splice(at, 0, this.#key())
+      if (action === STEP.insert && isList) target.splice(at, 0, null)
       for (const end = at + (packed >> 3); at < end; at++) {
-        const key = keys ? own(target, own(changes, keys[at])) : at
+        const key = keys ? own(changes, keys[at]) : at
+        const place = isList ? at : own(target, key)
         const after = steps.#at
         if (action === STEP.descend) last = after
         if (action === STEP.repeat) steps.#at = last
         if (action === STEP.descend || action === STEP.repeat) {
-          changes[key] = this.#change((target[key] = this.#writable(target[key])), steps)
+          changes[key] = this.#change(target, place, steps)
         } else {
-          changes[key] = target[key] = action === STEP.numbers ? this.#number(packed % 8) : this.#value()
+          changes[key] = target[place] = action === STEP.numbers ? this.#number(packed & 7) : this.#value()
         }
         if (action === STEP.repeat) steps.#at = after
       }
     }
-    if (hasShifted && keys) this.#noteOrder(target, keys)
-    this.#seal(target)
+    if (keys && isList) target = objectOf(keys, target)
+    // Otherwise a new key would be the last, and not where the other clients have it.
+    else if (keys && hasShifted && this.#options.freezeState) target = objectOf(keys, valuesOf(target, keys))
+    if (keys && hasShifted) this.#noteOrder(target, keys)
+    else if (noted && target !== old) KEYS.set(target, noted)
+    parent[name] = this.#seal(target)
+    if (isLarge) Object.setPrototypeOf(changes, Object.prototype)
     // Indexes mean nothing once the items of an array have moved.
     return hasShifted && !keys ? Array.from(target) : changes
   }
 
-  /** @param {any} value An array or object that is about to change. */
-  #writable(value) {
+  /** @param {any} value An array or object that is about to change. @param {boolean} [isLarge] */
+  #writable(value, isLarge) {
     // A store of the page may have frozen it.
     if (!this.#options.immutableState && Object.isExtensible(value)) return value
     // In V8, `slice` is a hundred times slower on a frozen array.
     if (Array.isArray(value)) return Array.from(value)
-    const keys = KEYS.get(value)
-    const copy = keys && keys.length > SMALL_KEYS_MAX ? largeCopy(value) : { ...value }
-    if (keys) KEYS.set(copy, keys)
-    return copy
+    if (!isLarge) return { ...value }
+    const keys = Object.keys(value)
+    return objectOf(keys, valuesOf(value, keys))
   }
 
   /** @param {object} value @param {string[]} keys In the order of the server. */
   #noteOrder(value, keys) {
     const order = this.#options.freezeState && keys.length <= SMALL_KEYS_MAX && Object.keys(value)
-    if (order && keys.every((key, place) => key === order[place])) KEYS.delete(value)
-    else KEYS.set(value, keys)
+    if (!order || keys.some((key, place) => key !== order[place])) KEYS.set(value, keys)
   }
 
   /** @param {object} value An array or object that is complete. */
@@ -161,12 +177,16 @@ export class Reader {
   }
 }
 
-/** In V8, this is several times as fast as a spread if the object is large. @param {any} value */
-function largeCopy(value) {
-  // Without a prototype, `__proto__` is a key like any other.
-  const copy = Object.create(null)
-  for (const key of Object.keys(value)) copy[key] = value[key]
-  return Object.setPrototypeOf(copy, Object.prototype)
+/** @param {any} object @param {string[]} keys */
+function valuesOf(object, keys) {
+  return keys.map((key) => object[key])
+}
+
+/** @param {string[]} keys @param {unknown[]} values */
+function objectOf(keys, values) {
+  const object = keys.length > SMALL_KEYS_MAX ? Object.create(null) : {}
+  for (let at = 0; at < keys.length; at++) object[own(object, keys[at])] = values[at]
+  return Object.setPrototypeOf(object, Object.prototype)
 }
 
 /**
