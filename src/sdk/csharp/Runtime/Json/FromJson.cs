@@ -27,7 +27,7 @@ namespace Roomraft.Internal
         {
             try
             {
-                return Read(json, type);
+                return Read(json, Shape.Of(type));
             }
             catch (Mismatch mismatch)
             {
@@ -35,33 +35,30 @@ namespace Roomraft.Internal
             }
         }
 
-        static object Read(JsonValue json, Type type)
+        static object Read(JsonValue json, Shape shape)
         {
+            var type = shape.Type;
             if (type == typeof(JsonValue) || type == typeof(object)) return json;
-            var underlying = Nullable.GetUnderlyingType(type);
-            if (json.IsNull) return underlying != null || !type.IsValueType ? (object)null : throw Expected(type, json);
-            type = underlying ?? type;
-            if (type.IsEnum) return Variant(json, type);
-            if (Type.GetTypeCode(type) != TypeCode.Object || type == typeof(Guid) || type == typeof(DateTimeOffset))
-                return Simple(json, type);
-            var shape = Shape.Of(type);
+            if (json.IsNull) return shape.Underlying != null || !shape.IsValueType ? (object)null : throw Expected(type, json);
+            if (shape.Underlying != null) return Read(json, shape.Underlying);
+            if (shape.IsEnum) return Variant(json, type);
+            if (shape.IsSimple) return Simple(json, type);
             if (shape.IsBigInteger) return BigInteger(json, type);
-            if (type.IsArray && type.GetArrayRank() > 1) return Grid(json, type);
-            if (shape.Pair != null) return Dictionary(json, type, shape.Pair);
-            if (shape.Item != null) return Collection(json, type, shape.Item);
-            if (Shape.IsBuiltIn(type) && !shape.IsTuple)
-                throw new Mismatch($"{type.Name} is not supported: use a number or a string");
+            if (shape.IsGrid) return Grid(json, type);
+            if (shape.Pair != null) return Dictionary(json, shape);
+            if (shape.Item != null) return Collection(json, shape);
+            if (shape.IsBuiltIn && !shape.IsTuple) throw new Mismatch($"{type.Name} is not supported: use a number or a string");
             return Record(json, type, shape);
         }
 
-        public static object Key(JsonValue parent, int at, Type type) =>
-            type == typeof(string) ? parent.KeyArray[at] : Read(JsonValue.Of(parent.KeyArray[at]), type);
+        public static object Key(JsonValue parent, int at, Shape shape) =>
+            shape.Type == typeof(string) ? parent.KeyArray[at] : Read(JsonValue.Of(parent.KeyArray[at]), shape);
 
-        public static object Child(JsonValue parent, int at, Type type)
+        public static object Child(JsonValue parent, int at, Shape shape)
         {
             try
             {
-                return Read(parent[at], type);
+                return Read(parent[at], shape);
             }
             catch (Mismatch mismatch)
             {
@@ -118,29 +115,32 @@ namespace Roomraft.Internal
             return Shape.Of(type).Find(json.StringOrNull ?? "")?.Read(null) ?? throw Expected(type, json);
         }
 
-        static object Dictionary(JsonValue json, Type type, Type[] pair)
+        static object Dictionary(JsonValue json, Shape shape)
         {
-            if (json.Kind != JsonKind.Object) throw Expected(type, json);
-            var concrete = type.IsInterface ? typeof(Dictionary<,>).MakeGenericType(pair) : type;
-            var dictionary = Create(concrete) as IDictionary ?? throw Unsupported(type);
-            for (var at = 0; at < json.Count; at++) dictionary[Key(json, at, pair[0])] = Child(json, at, pair[1]);
+            if (json.Kind != JsonKind.Object) throw Expected(shape.Type, json);
+            var concrete = shape.Type.IsInterface ? Shape.Of(typeof(Dictionary<,>).MakeGenericType(shape.Pair)) : shape;
+            var dictionary = Create(concrete) as IDictionary ?? throw Unsupported(shape.Type);
+            Shape keys = Shape.Of(shape.Pair[0]), values = Shape.Of(shape.Pair[1]);
+            for (var at = 0; at < json.Count; at++) dictionary[Key(json, at, keys)] = Child(json, at, values);
             return dictionary;
         }
 
-        static object Collection(JsonValue json, Type type, Type item)
+        static object Collection(JsonValue json, Shape shape)
         {
+            var type = shape.Type;
             if (json.Kind != JsonKind.Array) throw Expected(type, json);
-            var items = Array.CreateInstance(item, json.Count);
-            for (var at = 0; at < json.Count; at++) items.SetValue(Child(json, at, item), at);
-            if (type.IsInstanceOfType(items)) return items;
-            if (Shape.Of(type).IsStack) Array.Reverse(items);
-            if (type.IsInterface && type.Name == typeof(ISet<>).Name) type = typeof(HashSet<>).MakeGenericType(item);
-            if (typeof(IList).IsAssignableFrom(type) && Shape.Of(type).HasEmptyConstructor)
+            var item = Shape.Of(shape.Item);
+            if (shape.IsList)
             {
-                var list = (IList)Create(type);
-                foreach (var each in items) list.Add(each);
+                var list = (IList)Create(shape);
+                for (var at = 0; at < json.Count; at++) list.Add(Child(json, at, item));
                 return list;
             }
+            var items = Array.CreateInstance(item.Type, json.Count);
+            for (var at = 0; at < json.Count; at++) items.SetValue(Child(json, at, item), at);
+            if (type.IsInstanceOfType(items)) return items;
+            if (shape.IsStack) Array.Reverse(items);
+            if (type.IsInterface && type.Name == typeof(ISet<>).Name) type = typeof(HashSet<>).MakeGenericType(item.Type);
             var copying = type.GetConstructors().Where(candidate => candidate.GetParameters().Length == 1)
                 .FirstOrDefault(candidate => candidate.GetParameters()[0].ParameterType.IsInstanceOfType(items));
             return copying?.Invoke(new object[] { items }) ?? throw Unsupported(type);
@@ -168,7 +168,7 @@ namespace Roomraft.Internal
                 try
                 {
                     if (depth + 1 < grid.Rank) FillRows(json[at], grid, indexes, depth + 1);
-                    else grid.SetValue(Read(json[at], grid.GetType().GetElementType()), indexes);
+                    else grid.SetValue(Read(json[at], Shape.Of(grid.GetType().GetElementType())), indexes);
                 }
                 catch (Mismatch mismatch)
                 {
@@ -180,24 +180,24 @@ namespace Roomraft.Internal
         /// <summary>An array fills the members in their order, as for a tuple or a vector.</summary>
         static object Record(JsonValue json, Type type, Shape shape)
         {
-            var isArray = json.Kind == JsonKind.Array && (type.IsValueType || shape.IsTuple);
+            var isArray = json.Kind == JsonKind.Array && (shape.IsValueType || shape.IsTuple);
             if (!isArray && json.Kind != JsonKind.Object) throw Expected(type, json);
             if (shape.Layout.IsOpaque && shape.HasEmptyConstructor) throw Mismatch.Opaque(type);
-            var target = shape.HasEmptyConstructor ? Create(type) : Construct(json, type, shape);
+            var target = shape.HasEmptyConstructor ? Create(shape) : Construct(json, type, shape);
             var hasConverted = false;
             for (var at = 0; at < json.Count; at++)
             {
                 var member = MemberAt(json, at, shape);
                 if (member == null && !isArray) RefuseIfStripped(json, json.KeyArray[at], type, shape);
                 if (member == null || !member.CanWrite) continue;
-                member.Write(target, Child(json, at, member.Type));
+                member.Write(target, Child(json, at, member.Shape));
                 hasConverted |= member.Field == null && shape.Layout.HasAllFields;
             }
             // A property that converts fields may have rounded them.
             for (var at = 0; hasConverted && at < json.Count; at++)
             {
                 var member = MemberAt(json, at, shape);
-                if (member?.Field != null) member.Write(target, Child(json, at, member.Type));
+                if (member?.Field != null) member.Write(target, Child(json, at, member.Shape));
             }
             return target;
         }
@@ -208,14 +208,14 @@ namespace Roomraft.Internal
         /// <summary>An unknown key may be the stripped property of a field that gets no value, as <c>Rect.x</c> is.</summary>
         static void RefuseIfStripped(JsonValue json, string key, Type type, Shape shape)
         {
-            if (!type.IsValueType || !Array.Exists(shape.Members, member => member.IsStandIn)) return;
+            if (!shape.IsValueType || !Array.Exists(shape.Members, member => member.IsStandIn)) return;
             if (shape.Members.Except(json.KeyArray.Select(shape.Find)).Any(member => member.IsStandIn))
                 throw new Mismatch($"{type.Name} has no member {key}: if that was stripped, keep the type with a link.xml");
         }
 
-        static object Create(Type type) =>
-            !type.IsAbstract && Shape.Of(type).HasEmptyConstructor
-                ? Activator.CreateInstance(type, true) : throw Unsupported(type);
+        static object Create(Shape shape) =>
+            !shape.IsAbstract && shape.HasEmptyConstructor
+                ? Activator.CreateInstance(shape.Type, true) : throw Unsupported(shape.Type);
 
         static object Construct(JsonValue json, Type type, Shape shape)
         {
@@ -225,7 +225,7 @@ namespace Roomraft.Internal
             {
                 var name = shape.Find(parameter.Name ?? "")?.Name(JsonNaming.AsDeclared) ?? parameter.Name ?? "";
                 var at = json.Kind == JsonKind.Array ? parameter.Position : keys.IndexOf(Shape.Simplified(name));
-                if (at >= 0) return Child(json, at, parameter.ParameterType);
+                if (at >= 0) return Child(json, at, Shape.Of(parameter.ParameterType));
                 return parameter.HasDefaultValue ? parameter.DefaultValue : null;
             });
             return shape.Constructor.Invoke(arguments.ToArray());

@@ -19,7 +19,7 @@ namespace Roomraft.Internal
             _json = null;
             try
             {
-                if (old == null || !Change(_value, typeof(T), old, json)) _value = json.As<T>();
+                if (old == null || !Change(_value, Shape.Of(typeof(T)), old, json)) _value = json.As<T>();
             }
             catch (Mismatch mismatch)
             {
@@ -30,32 +30,33 @@ namespace Roomraft.Internal
         }
 
         /// <summary>Returns false if the target must be replaced instead.</summary>
-        static bool Change(object target, Type type, JsonValue old, JsonValue json)
+        static bool Change(object target, Shape shape, JsonValue old, JsonValue json)
         {
             if (target == null || target is JsonValue || old.Kind != json.Kind || old.Count == 0) return false;
-            var shape = Shape.Of(Nullable.GetUnderlyingType(type) ?? type);
+            shape = shape.Underlying ?? shape;
             if (shape.Pair != null) return ChangeDictionary((IDictionary)target, shape.Pair, old, json);
-            if (shape.Item != null) return target is IList list && ChangeList(list, shape.Item, old, json);
+            if (shape.Item != null) return target is IList list && ChangeList(list, Shape.Of(shape.Item), old, json);
             return ChangeRecord(target, shape, old, json);
         }
 
         static bool ChangeDictionary(IDictionary target, Type[] pair, JsonValue old, JsonValue json)
         {
+            Shape keys = Shape.Of(pair[0]), values = Shape.Of(pair[1]);
             for (var at = 0; at < old.Count; at++)
             {
-                if (IndexIn(json, old, at) < 0) target.Remove(FromJson.Key(old, at, pair[0]));
+                if (IndexIn(json, old, at) < 0) target.Remove(FromJson.Key(old, at, keys));
             }
             for (var at = 0; at < json.Count; at++)
             {
                 var oldAt = IndexIn(old, json, at);
                 if (oldAt >= 0 && ReferenceEquals(old[oldAt], json[at])) continue;
-                var key = FromJson.Key(json, at, pair[0]);
-                target[key] = Child(target.Contains(key) ? target[key] : null, pair[1], old[oldAt], json, at);
+                var key = FromJson.Key(json, at, keys);
+                target[key] = Child(target.Contains(key) ? target[key] : null, values, old[oldAt], json, at);
             }
             return true;
         }
 
-        static bool ChangeList(IList target, Type item, JsonValue old, JsonValue json)
+        static bool ChangeList(IList target, Shape item, JsonValue old, JsonValue json)
         {
             var isGrid = target is Array array && array.Rank > 1;
             if (isGrid || target.IsReadOnly || target.Count != old.Count || target.IsFixedSize && old.Count != json.Count)
@@ -81,22 +82,22 @@ namespace Roomraft.Internal
             {
                 var before = old[IndexIn(old, json, at)];
                 var member = ReferenceEquals(before, json[at]) ? null : shape.Find(json.KeyArray[at]);
-                member?.Write(target, Child(before.Count > 0 ? member.Read(target) : null, member.Type, before, json, at));
+                member?.Write(target, Child(before.Count > 0 ? member.Read(target) : null, member.Shape, before, json, at));
             }
             return true;
         }
 
-        static object Child(object target, Type type, JsonValue old, JsonValue parent, int at)
+        static object Child(object target, Shape shape, JsonValue old, JsonValue parent, int at)
         {
             try
             {
-                if (Change(target, type, old, parent[at])) return target;
+                if (Change(target, shape, old, parent[at])) return target;
             }
             catch (Mismatch mismatch)
             {
                 throw mismatch.Below(parent, at);
             }
-            return FromJson.Child(parent, at, type);
+            return FromJson.Child(parent, at, shape);
         }
 
         /// <summary>Where another version has this key. Mostly in the same place, which saves building an index.</summary>

@@ -15,12 +15,16 @@ namespace Roomraft.Internal
         public readonly bool HasKey;
         readonly PropertyInfo _property;
         readonly string[] _names;
+        readonly bool _hasSetter;
+        Shape _shape;
 
         /// <summary>One of the property and the field may be null.</summary>
         public Member(string name, PropertyInfo property, FieldInfo field)
         {
             _property = property;
             Field = field;
+            _hasSetter = property?.CanWrite == true;
+            IsPlain = property == null || field?.Name[0] == '<';
             var key = ((MemberInfo)property ?? field).GetCustomAttribute<JsonKeyAttribute>()?.Name;
             HasKey = key != null;
             var words = Regex.Split(name, WordStart);
@@ -29,16 +33,17 @@ namespace Roomraft.Internal
             _names = new[] { key ?? snake, key ?? camel, key ?? name };
         }
 
-        public Type Type => _property?.PropertyType ?? Field.FieldType;
+        /// <summary>Of its type. It is found late, because a type may contain itself.</summary>
+        public Shape Shape => _shape ?? (_shape = Shape.Of(_property?.PropertyType ?? Field.FieldType));
 
         /// <summary>If not, it is left to the constructor. A struct is read without one.</summary>
-        public bool CanWrite => IsPlain || _property.CanWrite || Field?.DeclaringType.IsValueType == true;
+        public bool CanWrite => IsPlain || _hasSetter || Field?.DeclaringType.IsValueType == true;
 
         /// <summary>Whether it is a private field in the place of a property that may have been stripped.</summary>
         public bool IsStandIn => _property == null && !Field.IsPublic;
 
         /// <summary>Whether it is a field or an automatic property, so that writing it does nothing else.</summary>
-        public bool IsPlain => _property == null || Field?.Name[0] == '<';
+        public bool IsPlain { get; }
 
         public string Name(JsonNaming naming) => _names[(int)naming];
 
@@ -46,7 +51,7 @@ namespace Roomraft.Internal
 
         public void Write(object target, object value)
         {
-            if (_property != null && _property.CanWrite) _property.SetValue(target, value);
+            if (_hasSetter) _property.SetValue(target, value);
             else Field.SetValue(target, value);
         }
     }

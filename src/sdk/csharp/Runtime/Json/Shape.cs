@@ -1,13 +1,17 @@
 namespace Roomraft.Internal
 {
     using System;
+    using System.Collections;
     using System.Collections.Concurrent;
     using System.Collections.Generic;
     using System.Linq;
     using System.Reflection;
     using System.Text.RegularExpressions;
 
-    /// <summary>What JSON needs to know about a type. Only reflection is used: AOT runtimes cannot generate code.</summary>
+    /// <summary>
+    /// What JSON needs to know about a type. Only reflection is used: AOT runtimes cannot generate code. On Mono, asking the
+    /// type again for each value would take most of a conversion.
+    /// </summary>
     sealed class Shape
     {
         static readonly ConcurrentDictionary<Type, Shape> Known = new ConcurrentDictionary<Type, Shape>();
@@ -16,6 +20,16 @@ namespace Roomraft.Internal
 
         Shape(Type type)
         {
+            Type = type;
+            IsValueType = type.IsValueType;
+            IsEnum = type.IsEnum;
+            IsAbstract = type.IsAbstract;
+            IsBuiltIn = type.Namespace == "System" || typeof(Delegate).IsAssignableFrom(type);
+            IsSimple = Type.GetTypeCode(type) != TypeCode.Object || type == typeof(Guid) || type == typeof(DateTimeOffset);
+            IsGrid = type.IsArray && type.GetArrayRank() > 1;
+            if (Nullable.GetUnderlyingType(type) is Type underlying) Underlying = Of(underlying);
+            if (Underlying != null || IsSimple && !IsEnum) return;
+
             var generic = type.GetInterfaces().Concat(new[] { type }).Where(candidate => candidate.IsGenericType);
             var sequence = generic.FirstOrDefault(candidate => candidate.GetGenericTypeDefinition() == typeof(IEnumerable<>));
             Item = type.GetElementType() ?? sequence?.GetGenericArguments()[0];
@@ -31,6 +45,7 @@ namespace Roomraft.Internal
             HasEmptyConstructor = type.IsValueType || empty != null;
             Constructor = type.GetConstructors().OrderByDescending(candidate => candidate.GetParameters().Length)
                 .FirstOrDefault();
+            IsList = HasEmptyConstructor && typeof(IList).IsAssignableFrom(type);
 
             Layout = new Layout(type, (empty == null ? Constructor?.GetParameters() : null) ?? new ParameterInfo[0]);
             foreach (var member in Members) _byName[Simplified(member.Name(JsonNaming.AsDeclared))] = member;
@@ -39,6 +54,21 @@ namespace Roomraft.Internal
             foreach (var member in Members) _byName[member.Name(JsonNaming.AsDeclared)] = member;
         }
 
+        public Type Type { get; }
+        public bool IsValueType { get; }
+        public bool IsEnum { get; }
+        public bool IsAbstract { get; }
+        /// <summary>Whether it is a type of .NET itself, whose fields are no data.</summary>
+        public bool IsBuiltIn { get; }
+        /// <summary>Whether it is a single number, string or boolean in JSON.</summary>
+        public bool IsSimple { get; }
+        /// <summary>Whether it is an array of several dimensions.</summary>
+        public bool IsGrid { get; }
+        /// <summary>Whether it can be created empty, and then takes items.</summary>
+        public bool IsList { get; }
+        /// <summary>Of the <c>int</c> in <c>int?</c>; null for other types.</summary>
+        public Shape Underlying { get; }
+        /// <summary>Null for nullable types, and for simple ones except enums.</summary>
         public Layout Layout { get; }
         public Member[] Members => Layout.Members;
         /// <summary>The type of a collection's items; null for other types.</summary>
@@ -54,9 +84,6 @@ namespace Roomraft.Internal
         public ConstructorInfo Constructor { get; }
 
         public static Shape Of(Type type) => Known.GetOrAdd(type, unknown => new Shape(unknown));
-
-        /// <summary>Whether it is a type of .NET itself, whose fields are no data.</summary>
-        public static bool IsBuiltIn(Type type) => type.Namespace == "System" || typeof(Delegate).IsAssignableFrom(type);
 
         public static bool IsTupleType(Type type) => type.Namespace == "System" && Regex.IsMatch(type.Name, "^(Value)?Tuple`");
 

@@ -41,7 +41,7 @@ namespace Roomraft.Internal
             if (value is IEnumerable items) return JsonValue.Array(Children(items, null, naming, depth));
             var fields = shape.Layout.Written.Select(member => member.Read(value));
             if (shape.IsTuple) return JsonValue.Array(Children(fields, null, naming, depth));
-            if (Shape.IsBuiltIn(value.GetType()) && value.GetType() != typeof(object))
+            if (shape.IsBuiltIn && value.GetType() != typeof(object))
                 throw new Mismatch($"{value.GetType().Name} is not supported: convert it to a number or a string");
             if (shape.Layout.IsOpaque) throw Mismatch.Opaque(value.GetType());
             var names = shape.Layout.Written.Select(member => member.Name(naming)).ToArray();
