@@ -86,8 +86,9 @@ namespace Roomraft
             return twins;
         }
 
+        /// <summary>Versions of an object share their keys until one comes or goes, which saves building an index.</summary>
         static JsonValue Twin(JsonValue value, JsonValue other, int at) =>
-            value.Kind == JsonKind.Array ? other[at] : other[value.KeyArray[at]];
+            value.Kind == JsonKind.Array || value.KeyArray == other.KeyArray ? other[at] : other[value.KeyArray[at]];
 
         static bool AreNumbers(JsonValue one, JsonValue other) => one.Kind == JsonKind.Number && other.Kind == JsonKind.Number;
 
