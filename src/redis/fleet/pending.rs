@@ -138,15 +138,9 @@ impl Core {
             copy.extend(records::spec(spec)?);
         }
         let epoch = field(record, "epoch")?;
-        let mut from: u64 = 0;
-        loop {
-            let call = arguments!({ "op": "put", "caller": server_id, "epoch": epoch, "copy": copy, "from": from });
-            let next = self.shard_plain(&scripts::COPIES, shard, call).await?.text()?;
-            match next.parse() {
-                Ok(next) => from = next,
-                Err(_) => return Ok(()),
-            }
-        }
+        let call = arguments!({ "op": "put", "caller": server_id, "epoch": epoch, "copy": copy });
+        while !self.shard_plain(&scripts::COPIES, shard, call.clone()).await?.text()?.is_empty() {}
+        Ok(())
     }
 
     /// Copies a server's record into one shard and returns its epoch; `None` if there is no such record.

@@ -2,7 +2,7 @@
 -- ended, it is swept: its rooms are orphaned or disposed of.
 --
 --   server:ID    hash    epoch, version, status, capacity, address, node, and of the shard's room type: serves, max,
---                        grace, meta
+--                        grace, meta; `relisted` is the number of the last room whose indexes follow this status, or 'all'
 local CHUNK = 200
 
 -- How long the copy of an ended registration is kept, so that an older copy which arrives late has no effect.
@@ -26,29 +26,40 @@ local function withdraw_offers(reg, returns_too)
   end
 end
 
--- Stores the copy if it is newer than the one here, and updates the indexes of the server's rooms, in chunks from
--- `call.from` on.
+-- Updates the indexes of the next chunk of a server's rooms. The shard keeps the cursor, since any caller may go on, and
+-- the status may change again meanwhile.
+local function relist_chunk(server_id, copy)
+  local index, after = base .. 'of:' .. registration(server_id, copy.epoch), '(' .. (copy.relisted or '-1')
+  local members = redis.call('ZRANGEBYSCORE', index, after, '+inf', 'LIMIT', 0, CHUNK)
+  for _, member in ipairs(members) do
+    relist(read_room(id_of(member)))
+  end
+  local relisted = #members == CHUNK and string.sub(members[CHUNK], 1, 16) or 'all'
+  write_hash(base .. 'server:' .. server_id, copy, { relisted = relisted })
+end
+
+-- Stores the copy if it is newer than the one here. Replies with a cursor while rooms are left to follow its status.
 local function put()
   local copy = server_copy(call.caller)
   if is_newer(call.epoch, call.copy.version, copy) then
     local key = base .. 'server:' .. call.caller
+    local relisted = copy.epoch == call.epoch and copy.status == call.copy.status and copy.relisted
+    copy = {}
     redis.call('DEL', key)
-    call.copy.epoch = call.epoch
-    redis.call('HSET', key, unpack(flat(call.copy)))
-    servers[call.caller] = call.copy
+    write_hash(key, copy, call.copy)
+    write_hash(key, copy, { epoch = call.epoch, relisted = relisted or false })
+    servers[call.caller] = copy
   end
-  local reg = registration(call.caller, call.epoch)
   await_sleep_rule(call.caller)
   if call.copy.status == 'draining' then
-    withdraw_offers(reg, false)
+    withdraw_offers(registration(call.caller, call.epoch), false)
   end
-  local members = redis.call('ZRANGE', base .. 'of:' .. reg, call.from, call.from + CHUNK - 1)
-  for _, member in ipairs(members) do
-    relist(read_room(id_of(member)))
+  if copy.relisted ~= 'all' then
+    relist_chunk(call.caller, copy)
   end
   -- A new shard need not wait for its first tick.
   repair_indexes()
-  return { 'OK', #members == CHUNK and text(call.from + CHUNK) or '' }
+  return { 'OK', copy.relisted == 'all' and '' or copy.relisted }
 end
 
 -- Orphans or disposes of the rooms of an ended registration, one chunk for each call. Replies whether there are more.
