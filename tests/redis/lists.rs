@@ -1,4 +1,4 @@
-//! Tests how many records Redis reads for a list of rooms, and that the list stays right beside the last release.
+//! Tests how many records Redis reads for a list or a server's update, and that lists stay right beside the last release.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use roomraft::{
     internals::{Sleep, internal_registry},
     model::{
         NewRoom, NewServer, RoomId, RoomQuery, RoomRegistration, RoomState, RoomType, RoomTypeSpec, SeatId,
-        SeatRequest, SeatTarget, ServerEpoch, TokenHash,
+        SeatRequest, SeatTarget, ServerEpoch, ServerStatus, ServerUpdate, TokenHash,
     },
     redis::{RedisAdapter, RedisOptions},
     room::{DistributedRoomManager, GroupRequest, ManagerOptions, RoomConfig, RoomHooks},
@@ -104,6 +104,19 @@ impl Lobby {
         stream::iter(0..CROWD).for_each_concurrent(32, add).await;
     }
 
+    async fn add_open_rooms(&self) {
+        stream::iter(0..CROWD).for_each_concurrent(32, |_| async { drop(self.create("ice", None).await) }).await;
+    }
+
+    async fn set_status(&self, status: ServerStatus) {
+        let update = ServerUpdate { status: Some(status), ..ServerUpdate::default() };
+        self.handle.update_server(&self.server, update).await.unwrap();
+    }
+
+    fn open_rooms(&self) -> usize {
+        self.redis.cli(&["zcard", "dist:{table#0}:open"]).trim().parse().unwrap()
+    }
+
     /// Returns the result of `work`, and how many records Redis has read meanwhile.
     async fn reads<T>(&self, work: impl Future<Output = T>) -> (T, f64) {
         let before = self.redis.statistic("cmdstat_hgetall");
@@ -168,6 +181,53 @@ async fn index_of_rooms_with_space_is_rebuilt_if_lost_and_deleted_once_empty() {
     }
     lobby.handle.unregister_server(&lobby.server).await.unwrap();
     assert_eq!(lobby.redis.cli(&["keys", "*space*"]).trim(), "");
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn index_of_rooms_with_space_is_used_again_after_a_record_was_evicted() {
+    let lobby = Lobby::start().await;
+    lobby.add_full_rooms().await;
+    let evicted = lobby.create("ice", None).await.room_id;
+    assert_eq!(lobby.redis.cli(&["del", &format!("dist:{{table#0}}:room:{evicted}")]).trim(), "1");
+    // The first list finds the record missing.
+    for _ in 0..2 {
+        until("a list that reads few rooms", async || {
+            let (found, reads) = lobby.reads(listed(&lobby.handle, &with_space())).await;
+            assert!(found.is_empty(), "{found:?}");
+            if reads < FEW_READS { Ok(()) } else { Err(reads) }
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn update_of_a_server_reads_its_rooms_only_for_a_new_status() {
+    let lobby = Lobby::start().await;
+    lobby.add_open_rooms().await;
+    for (status, open) in [(ServerStatus::Draining, 0), (ServerStatus::Online, CROWD), (ServerStatus::Draining, 0)] {
+        lobby.set_status(status).await;
+        assert_eq!(lobby.open_rooms(), open, "{status:?}");
+        let metadata = Some([("load", "high")].into_iter().collect());
+        let report = ServerUpdate { metadata, capacity: Some(50_000), ..ServerUpdate::default() };
+        let (updated, reads) = lobby.reads(lobby.handle.update_server(&lobby.server, report)).await;
+        updated.unwrap();
+        assert!(reads < FEW_READS, "{reads} reads while {status:?}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn rooms_follow_a_status_that_an_interrupted_update_has_stored() {
+    let lobby = Lobby::start().await;
+    lobby.add_open_rooms().await;
+    // A server of 0.1.11 stores a copy without a cursor.
+    let copy = "dist:{table#0}:server:records";
+    lobby.redis.cli(&["hset", copy, "status", "draining"]);
+    lobby.redis.cli(&["hdel", copy, "relisted"]);
+    lobby.set_status(ServerStatus::Draining).await;
+    assert_eq!(lobby.open_rooms(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

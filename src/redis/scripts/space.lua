@@ -27,9 +27,11 @@ local function index_space_after(after)
   local members = redis.call('ZRANGEBYSCORE', base .. 'rooms', '(' .. after, '+inf', 'LIMIT', 0, INDEXED_CHUNK)
   for _, member in ipairs(members) do
     local room = read_room(id_of(member))
-    local index = room and space_index(room)
-    if index then
-      redis.call('ZADD', base .. index, room.number, member)
+    if not room or member_of(room) ~= member then
+      -- Its record was evicted. If it stayed open, the counts would ask for one rebuild after another.
+      redis.call('ZREM', base .. 'open', member)
+    elseif space_index(room) then
+      redis.call('ZADD', base .. space_index(room), room.number, member)
     end
   end
   if #members == INDEXED_CHUNK then
