@@ -79,6 +79,13 @@ async fn broken_connection_ends_the_pause_between_lists() {
     assert_lists_after(|_| vec!["client", "kill", "type", "normal"]).await;
 }
 
+/// Until it has subscribed again, only lists tell a server of the rooms that others place on it or offer to it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn lost_subscription_ends_the_pause_between_lists() {
+    assert_lists_after(|_| vec!["client", "kill", "type", "pubsub"]).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
 async fn lost_write_ends_the_pause_between_lists() {

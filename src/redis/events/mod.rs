@@ -160,6 +160,7 @@ impl Listener {
             tracing::warn!(%error, "the subscription to Redis's events was lost; events may be missed");
             let mut failures = 0;
             subscription = loop {
+                self.access.note_trouble();
                 match self.subscribe().await {
                     Ok(subscription) => break subscription,
                     Err(error) => tracing::debug!(%error, "no subscription to Redis's events yet"),

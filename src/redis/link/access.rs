@@ -47,7 +47,7 @@ pub(in crate::redis) struct Access {
     /// Whether any connection has succeeded. Once set, connection errors no longer suggest checking the TLS settings.
     has_connected: AtomicBool,
     is_cluster: AtomicBool,
-    /// The last sign of a failover or a loss of data.
+    /// The last sign of a failover, or a loss of data or events.
     troubled_at: Mutex<Option<Instant>>,
     /// The timeout of one attempt of a command.
     pub(in crate::redis) attempt: Duration,
@@ -112,7 +112,7 @@ impl Access {
         Ok(access)
     }
 
-    /// Notes a sign that Redis may have lost writes, such as a broken connection or another master.
+    /// Notes a sign that writes or events may be lost, such as a broken connection or another master.
     pub(in crate::redis) fn note_trouble(&self) {
         *self.troubled_at.lock() = Some(Instant::now());
     }
