@@ -43,7 +43,7 @@ pub trait RemoteRegistry: Send + Sync {
     fn server_count(&self) -> u32;
     /// The number of failed requests so far. After a failure, the registry may differ from the server's state.
     fn failed_requests(&self) -> u64;
-    /// The time since the last sign of a failover, or a loss of data or events. A retry may have hidden it from callers.
+    /// The time since the last sign of a failover, or a loss of data or events. A retry may have hidden it.
     fn time_since_trouble(&self) -> Option<Duration>;
     /// Lists the online servers from which the router chooses.
     async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList>;

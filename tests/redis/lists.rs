@@ -1,4 +1,4 @@
-//! Tests how many records Redis reads for a list or a server's update, and that lists stay right beside the last release.
+//! Tests how many records Redis reads for a list or a server's update, and lists beside the last release.
 
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 -- ended, it is swept: its rooms are orphaned or disposed of.
 --
 --   server:ID    hash    epoch, version, status, capacity, address, node, and of the shard's room type: serves, max,
---                        grace, meta; `relisted` is the number of the last room whose indexes follow this status, or 'all'
+--                        grace, meta; `relisted` is the number of the last room that follows this status, or 'all'
 local CHUNK = 200
 
 -- How long the copy of an ended registration is kept, so that an older copy which arrives late has no effect.
@@ -26,8 +26,8 @@ local function withdraw_offers(reg, returns_too)
   end
 end
 
--- Updates the indexes of the next chunk of a server's rooms. The shard keeps the cursor, since any caller may go on, and
--- the status may change again meanwhile.
+-- Updates the indexes of the next chunk of a server's rooms. The shard keeps the cursor, since any caller may go on,
+-- and the status may change again meanwhile.
 local function relist_chunk(server_id, copy)
   local index, after = base .. 'of:' .. registration(server_id, copy.epoch), '(' .. (copy.relisted or '-1')
   local members = redis.call('ZRANGEBYSCORE', index, after, '+inf', 'LIMIT', 0, CHUNK)
