@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::{
-    counterparts::{Children, counterparts, keys},
+    counterparts::{Children, counterparts},
     tape::{Node, Tape},
 };
 
@@ -15,6 +15,8 @@ pub(super) enum Change {
         old: usize,
         new: usize,
     },
+    /// A list's item that is known to be the same.
+    Unchanged,
     Removed {
         old: usize,
     },
@@ -37,24 +39,17 @@ impl<'a> Both<'a> {
         Self { old, new, same_texts: old.text == new.text }
     }
 
-    /// Whether two keys are the same.
-    #[inline]
-    pub(super) fn is_same_key(self, old_at: usize, new_at: usize) -> bool {
-        match (self.old.nodes.get(old_at), self.new.nodes.get(new_at)) {
-            // Inlined fast path: field names usually have the same address.
-            (Some(Node::Name(old)), Some(Node::Name(new))) if std::ptr::eq(*old, *new) => true,
-            _ => self.is_same_text(old_at, new_at),
-        }
-    }
-
-    fn is_same_text(self, old_at: usize, new_at: usize) -> bool {
-        match (self.old.nodes.get(old_at), self.new.nodes.get(new_at)) {
-            (Some(Node::Text { start: old, bytes }), Some(Node::Text { start: new, bytes: new_bytes }))
+    /// Whether an old and a new key are the same.
+    #[expect(clippy::inline_always, reason = "a call takes as long as the comparison")]
+    #[inline(always)]
+    pub(super) fn is_same_key(self, old: &Node, new: &Node) -> bool {
+        match (old, new) {
+            (Node::Text { start: old, bytes }, Node::Text { start: new, bytes: new_bytes })
                 if self.same_texts && old == new && bytes == new_bytes =>
             {
                 true
             }
-            _ => self.old.text(old_at) == self.new.text(new_at),
+            _ => self.old.is_same_text(old, self.new, new),
         }
     }
 
@@ -65,15 +60,18 @@ impl<'a> Both<'a> {
 
     /// Reports the changes between two objects, in the order of the new one. A key that has moved may be reported as
     /// both removed and added.
-    pub(super) fn pairs(self, children: &Children, mut report: impl FnMut(Change)) {
+    pub(super) fn pairs(self, children: &Children, count: u32, mut report: impl FnMut(Change)) {
         let Self { old, new, .. } = self;
         let mut rest = children.clone();
-        while !rest.old.is_empty() && !rest.new.is_empty() && self.is_same_key(rest.old.start, rest.new.start) {
+        while !rest.old.is_empty()
+            && !rest.new.is_empty()
+            && self.is_same_key(&old.nodes[rest.old.start], &new.nodes[rest.new.start])
+        {
             report(Change::Kept { old: rest.old.start + 1, new: rest.new.start + 1 });
             (rest.old.start, rest.new.start) = (old.after(rest.old.start + 1), new.after(rest.new.start + 1));
         }
-        if !rest.new.is_empty() {
-            for (key, place) in counterparts(old, new, &rest) {
+        if !rest.old.is_empty() && !rest.new.is_empty() {
+            for (key, place) in counterparts(old, new, rest.clone(), count as usize) {
                 let Some(place) = place.filter(|place| rest.old.contains(place)) else {
                     report(Change::Added { new: key + 1 });
                     continue;
@@ -82,6 +80,8 @@ impl<'a> Both<'a> {
                 report(Change::Kept { old: place + 1, new: key + 1 });
                 rest.old.start = old.after(place + 1);
             }
+        } else {
+            keys(new, rest.new).for_each(|key| report(Change::Added { new: key + 1 }));
         }
         keys(old, rest.old).for_each(|key| report(Change::Removed { old: key + 1 }));
     }
@@ -93,19 +93,26 @@ impl<'a> Both<'a> {
         let now = items(new, &children.new);
         let is_same = |(before, now): &(&usize, &usize)| old.is_same_at(**before, new, **now);
         let at_start = before.iter().zip(&now).take_while(is_same).count();
-        let (head, before) = before.split_at(at_start);
-        let (new_head, now) = now.split_at(at_start);
+        let (before, now) = (&before[at_start..], &now[at_start..]);
         let at_end = before.iter().rev().zip(now.iter().rev()).take_while(is_same).count();
-        let (before, tail) = before.split_at(before.len() - at_end);
-        let (now, new_tail) = now.split_at(now.len() - at_end);
-        let kept = |(&old, &new): (&usize, &usize)| Change::Kept { old, new };
+        let (before, now) = (&before[..before.len() - at_end], &now[..now.len() - at_end]);
         let both = before.len().min(now.len());
-        head.iter().zip(new_head).map(kept).for_each(&mut report);
-        before.iter().zip(now).map(kept).for_each(&mut report);
+        (0..at_start).for_each(|_| report(Change::Unchanged));
+        before.iter().zip(now).map(|(&old, &new)| Change::Kept { old, new }).for_each(&mut report);
         before.iter().skip(both).map(|&old| Change::Removed { old }).for_each(&mut report);
         now.iter().skip(both).map(|&new| Change::Added { new }).for_each(&mut report);
-        tail.iter().zip(new_tail).map(kept).for_each(&mut report);
+        (0..at_end).for_each(|_| report(Change::Unchanged));
     }
+}
+
+/// The nodes of the keys among these `pairs`.
+#[inline]
+fn keys(tape: &Tape, mut pairs: Range<usize>) -> impl Iterator<Item = usize> {
+    std::iter::from_fn(move || {
+        let key = pairs.next()?;
+        pairs.start = tape.after(key + 1);
+        Some(key)
+    })
 }
 
 /// Returns the node indexes of a list's items.

@@ -131,7 +131,7 @@ impl<'a> Encoder<'a> {
         let step = |change| self.change(&mut level, change, is_object);
         if children.old.is_empty() && children.new.is_empty() {
         } else if is_object {
-            both.pairs(&children, step);
+            both.pairs(&children, now.count(), step);
         } else {
             both.items(&children, step);
         }
@@ -229,6 +229,7 @@ impl<'a> Encoder<'a> {
         match change {
             Change::Kept { old, new } if is_pair => self.child(level, old, new),
             Change::Kept { old, new } => self.item(level, old, new),
+            Change::Unchanged => level.skipped += 1,
             Change::Removed { .. } => self.count(level, REMOVE, 0),
             Change::Added { new } => {
                 self.step(level, ADD);
@@ -259,8 +260,7 @@ impl<'a> Encoder<'a> {
             if are_pairs {
                 let [old_key, old_rest @ ..] = before else { break };
                 let [new_key, new_rest @ ..] = now else { break };
-                let is_same_name = matches!((old_key, new_key), (Node::Name(a), Node::Name(b)) if std::ptr::eq(*a, *b));
-                if !is_same_name && !self.both.is_same_key(old_end - before.len(), new_end - now.len()) {
+                if !self.both.is_same_key(old_key, new_key) {
                     break;
                 }
                 (before, now) = (old_rest, new_rest);
@@ -301,12 +301,12 @@ impl<'a> Encoder<'a> {
     #[inline]
     fn child(&mut self, level: &mut Level, old_at: usize, new_at: usize) {
         let Both { old, new, .. } = self.both;
-        match (old.node(old_at), new.node(new_at)) {
+        match (&old.nodes[old_at], &new.nodes[new_at]) {
             (Node::List { .. }, Node::List { .. }) | (Node::Object { .. }, Node::Object { .. }) => {
                 self.inner(level, old_at, new_at);
             }
-            _ if old.is_same_node(old_at, new, new_at) => level.skipped += 1,
-            (_, Node::Number(number)) => self.set_number(level, number),
+            (before, now) if old.are_same(before, new, now) => level.skipped += 1,
+            (_, Node::Number(number)) => self.set_number(level, *number),
             _ => {
                 self.step(level, SET);
                 self.value(new_at);
@@ -422,7 +422,8 @@ impl<'a> Encoder<'a> {
         }
     }
 
-    #[inline]
+    #[expect(clippy::inline_always, reason = "a call for each number adds a tenth to a patch's time")]
+    #[inline(always)]
     fn number(&mut self, number: Number) {
         match number.kind {
             SINGLE => {

@@ -146,8 +146,9 @@ fn append_changes(both: Both<'_>, old_at: usize, new_at: usize, text: &mut Vec<u
     // The indexes of removed values on the old tape.
     let mut removed: Vec<usize> = Vec::new();
     text.push(b'{');
-    both.pairs(&both.children(old_at, new_at), |change| {
+    both.pairs(&both.children(old_at, new_at), new.node(new_at).count(), |change| {
         let (before, now) = match change {
+            Change::Unchanged => return,
             Change::Removed { old: before } => return removed.push(before),
             Change::Kept { old: before, new: now } => (Some(before), now),
             Change::Added { new: now } => {

@@ -4,6 +4,8 @@
 //! two places. So the move is undone here, before anything is encoded, and a full state has the same order as the
 //! patches yield.
 
+use std::ops::Range;
+
 use super::{
     counterparts::{Children, counterparts},
     tape::{Node, Tape},
@@ -32,7 +34,7 @@ impl Tape {
                 self.order_items(old, children);
             }
             (Node::Object { pairs, .. }, Node::Object { .. }) => {
-                self.order_pairs(old, children, if pairs > FIELDS_MAX { VALUE_NODES_MIN } else { 1 });
+                self.order_pairs(old, children, pairs);
             }
             _ => {}
         }
@@ -45,38 +47,57 @@ impl Tape {
         }
     }
 
-    /// Also orders the values that have at least `nodes_min` nodes.
-    fn order_pairs(&mut self, old: &Self, mut rest: Children, nodes_min: usize) {
-        let order_value = |tape: &mut Self, key: usize, place: usize| {
-            if tape.node(key + 1).descendants() >= nodes_min {
-                tape.order_at(key + 1, old, place + 1);
+    fn order_pairs(&mut self, old: &Self, mut rest: Children, count: u32) {
+        let nodes_min = if count > FIELDS_MAX { VALUE_NODES_MIN } else { 1 };
+        while let ([before, old_value, ..], [now, value, ..]) =
+            (&old.nodes[rest.old.clone()], &self.nodes[rest.new.clone()])
+            && old.is_same_text(before, self, now)
+        {
+            let (place, key, nodes) = (rest.old.start, rest.new.start, value.descendants());
+            (rest.old.start, rest.new.start) = (place + 2 + old_value.descendants(), key + 2 + nodes);
+            if nodes >= nodes_min {
+                self.order_at(key + 1, old, place + 1);
             }
-        };
-        while !rest.old.is_empty() && !rest.new.is_empty() && self.is_same_node(rest.new.start, old, rest.old.start) {
-            order_value(self, rest.new.start, rest.old.start);
-            (rest.old.start, rest.new.start) = (old.after(rest.old.start + 1), self.after(rest.new.start + 1));
         }
         if rest.old.is_empty() || rest.new.is_empty() {
             return;
         }
-        let mut pairs = counterparts(old, self, &rest);
-        let mut last_place = None;
-        for (key, place) in &mut pairs {
-            if let Some(place) = *place {
-                order_value(self, *key, place);
+        // Pairs that follow each other in both objects, with the new ones among them, by their old place.
+        let mut runs = Vec::new();
+        let (mut run_place, mut run_start, mut next_place) = (0, rest.new.start, 0);
+        for (key, place) in counterparts(old, self, rest.clone(), count as usize) {
+            let Some(place) = place else { continue };
+            if place != next_place {
+                runs.push((run_place, run_start..key));
+                (run_place, run_start) = (place, key);
             }
-            last_place = place.or(last_place);
-            *place = last_place;
+            next_place = old.after(place + 1);
+            if self.node(key + 1).descendants() >= nodes_min {
+                self.order_at(key + 1, old, place + 1);
+            }
         }
-        if pairs.is_sorted_by_key(|(_, place)| *place) {
-            return;
+        runs.push((run_place, run_start..rest.new.end));
+        if !runs.is_sorted_by_key(|(place, _)| *place) {
+            runs.sort_by_key(|(place, _)| *place);
+            self.arrange(rest.new, &runs);
         }
-        pairs.sort_by_key(|(_, place)| *place);
-        let mut ordered = Vec::with_capacity(rest.new.len());
-        for (key, _) in pairs {
-            ordered.extend_from_slice(&self.nodes[key..self.after(key + 1)]);
+    }
+
+    /// Fills `nodes` with its `runs` in their order. The longest is copied only once, as it is often nearly all.
+    fn arrange(&mut self, nodes: Range<usize>, runs: &[(usize, Range<usize>)]) {
+        let Some((_, longest)) = runs.iter().max_by_key(|(_, run)| run.len()) else { return };
+        let mut others = Vec::with_capacity(nodes.len() - longest.len());
+        let mut before = 0;
+        for (_, run) in runs {
+            if run == longest {
+                before = others.len();
+            } else {
+                others.extend_from_slice(&self.nodes[run.clone()]);
+            }
         }
-        self.nodes[rest.new].copy_from_slice(&ordered);
+        self.nodes.copy_within(longest.clone(), nodes.start + before);
+        self.nodes[nodes.start..][..before].copy_from_slice(&others[..before]);
+        self.nodes[nodes][before + longest.len()..].copy_from_slice(&others[before..]);
         self.is_reordered = true;
     }
 }

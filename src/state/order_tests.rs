@@ -88,6 +88,18 @@ proptest! {
     }
 
     #[test]
+    fn new_key_stays_behind_the_one_that_it_follows(old in maps(Just(0), 60), new in maps(Just(0), 60)) {
+        let mut last = tape(&old);
+        let (before, written) = (keys(&last), keys(&tape(&new)));
+        show(&mut last, &new);
+        let now = keys(&last);
+        let previous = |keys: &[u16], key| keys.iter().take_while(|other| *other != key).last().copied();
+        for key in written.iter().filter(|key| !before.contains(key)) {
+            prop_assert_eq!(previous(&now, key), previous(&written, key));
+        }
+    }
+
+    #[test]
     fn sorted_map_remains_sorted(views in vec(prop::collection::btree_map(0..60_u16, 0..3, 0..40), 2..5)) {
         let mut last = Tape::default();
         for view in views {

@@ -2,10 +2,12 @@
 //!
 //! Items have no ids, so they are recognised by their values. A wrong guess costs time, but never changes the result.
 
+use std::ops::Range;
+
 use super::{
     changes::{Both, Change},
     counterparts::Children,
-    tape::Node,
+    tape::{Node, Tape},
 };
 
 /// A list's patch with fewer bytes than this is not worth a search.
@@ -121,9 +123,7 @@ impl<'a> Shifts<'a> {
     /// that have one of the changed values.
     fn far_shift(&self, position: Position, reach: usize) -> Option<usize> {
         let sample = self.sample(position);
-        let hits = self.changed_places(position).flat_map(|place| {
-            self.items_with(position, place, reach).into_iter().flat_map(|hits| hits.take(FAR_HITS_MAX))
-        });
+        let hits = self.far_hits(position, reach);
         let mut best = None;
         let mut limit = sample.differences.checked_sub(sample.gain_min)?;
         let mut budget = self.children.new.len() / FAR_PART;
@@ -143,11 +143,47 @@ impl<'a> Shifts<'a> {
         (differences(found) + sample.gain_min * FAR_SAMPLE_FACTOR / 2 <= differences(position)).then_some(distance)
     }
 
+    /// The positions within `reach` at which an item has one of the values that changed at `position`, each after its
+    /// distance in items.
+    fn far_hits(&self, position: Position, reach: usize) -> Vec<(usize, Position)> {
+        let Both { old, new, .. } = self.both;
+        let (old_nodes, new_nodes) = (&old.nodes[..self.children.old.end], &new.nodes[..self.children.new.end]);
+        let probe = |place| (place, old.node(position.0 + place), new.node(position.1 + place), [0, 0]);
+        let mut probes: Vec<_> = self.changed_places(position).map(probe).collect();
+        let mut hits = Vec::new();
+        let (mut before, mut now) = position;
+        // One walk serves both lists and all values, because each step has to wait for memory.
+        for distance in 1..=reach {
+            (before, now) = (old.after(before), new.after(now));
+            if before >= old_nodes.len() && now >= new_nodes.len() {
+                break;
+            }
+            let mut hit = |count: &mut usize, candidate| {
+                *count += 1;
+                if *count <= FAR_HITS_MAX {
+                    hits.push((distance, candidate));
+                }
+            };
+            for (place, old_value, new_value, [old_hits, new_hits]) in &mut probes {
+                if old_nodes.get(before + *place).is_some_and(|node| new.are_same(new_value, old, node)) {
+                    hit(old_hits, (before, position.1));
+                }
+                if new_nodes.get(now + *place).is_some_and(|node| old.are_same(old_value, new, node)) {
+                    hit(new_hits, (position.0, now));
+                }
+            }
+        }
+        hits
+    }
+
     /// Whether an item within reach has one of the values that changed at `position`. Items that change in place mostly
     /// fail this test, which is much cheaper than a search.
-    fn has_shifted_value(&self, position: Position) -> bool {
-        self.changed_places(position)
-            .any(|place| self.items_with(position, place, self.reach).iter_mut().any(|hits| hits.next().is_some()))
+    fn has_shifted_value(&self, (before, now): Position) -> bool {
+        let Both { old, new, .. } = self.both;
+        self.changed_places((before, now)).any(|place| {
+            self.occurs_in(old, before..self.children.old.end, place, (new, now + place))
+                || self.occurs_in(new, now..self.children.new.end, place, (old, before + place))
+        })
     }
 
     /// The offsets of the nodes that differ within the item at `position`.
@@ -157,38 +193,24 @@ impl<'a> Shifts<'a> {
         (0..new.after(now) - now).filter(is_changed).take(PROBES_MAX)
     }
 
-    /// The positions within `reach` at which the node at `place` of an item is the same, each after its distance in
-    /// items: first if old items are skipped, and then if new ones are.
+    /// Whether one of the `items` within reach of the first has the node `at` of `other` at this `place`.
     #[inline]
-    fn items_with(
-        &self,
-        (before, now): Position,
-        place: usize,
-        reach: usize,
-    ) -> [impl Iterator<Item = (usize, Position)>; 2] {
-        let Both { old, new, .. } = self.both;
-        [true, false].map(|skips_old| {
-            let (tape, mut item, end, other, at) = if skips_old {
-                (old, before, self.children.old.end, new, now + place)
-            } else {
-                (new, now, self.children.new.end, old, before + place)
+    fn occurs_in(&self, tape: &Tape, items: Range<usize>, place: usize, (other, at): (&Tape, usize)) -> bool {
+        let wanted = other.node(at);
+        let nodes = &tape.nodes[..items.end];
+        let mut item = items.start;
+        for _ in 0..self.reach {
+            item += 1 + nodes.get(item).map_or(0, |node| node.descendants());
+            let is_same = match (wanted, nodes.get(item + place)) {
+                (_, None) => break,
+                (Node::Number(one), Some(node)) => matches!(node, Node::Number(another) if one == *another),
+                _ => other.is_same_node(at, tape, item + place),
             };
-            let (nodes, wanted) = (&tape.nodes[..end], other.node(at));
-            let mut skipped = 0..reach;
-            std::iter::from_fn(move || {
-                loop {
-                    let distance = skipped.next()? + 1;
-                    item += 1 + nodes.get(item)?.descendants();
-                    let is_same = match (wanted, nodes.get(item + place)?) {
-                        (Node::Number(one), node) => matches!(node, Node::Number(another) if one == *another),
-                        _ => other.is_same_node(at, tape, item + place),
-                    };
-                    if is_same {
-                        return Some((distance, if skips_old { (item, now) } else { (before, item) }));
-                    }
-                }
-            })
-        })
+            if is_same {
+                return true;
+            }
+        }
+        false
     }
 
     /// Reports the changes of all items in order.
@@ -200,6 +222,14 @@ impl<'a> Shifts<'a> {
         // Items also change in place. This many differences have turned out to be no shift.
         let mut usual = 0;
         loop {
+            let nodes = old.nodes[before..ends.0].iter().zip(&new.nodes[now..ends.1]);
+            let same_end = now + nodes.take_while(|(one, another)| old.are_same(one, new, another)).count();
+            while let next = new.after(now)
+                && next <= same_end
+            {
+                report(Change::Unchanged);
+                (before, now) = (before + next - now, next);
+            }
             let is_over = before == ends.0 || now == ends.1;
             let kept = if is_over { ends } else { self.next_kept((before, now), &mut usual) };
             while before < kept.0 {
@@ -219,7 +249,7 @@ impl<'a> Shifts<'a> {
     }
 
     fn next_kept(&mut self, position: Position, usual: &mut usize) -> Position {
-        if self.budget == 0 || self.both.old.is_same_at(position.0, self.both.new, position.1) {
+        if self.budget == 0 {
             return position;
         }
         let sample = self.sample(position);
@@ -278,14 +308,13 @@ impl<'a> Shifts<'a> {
         let within = nodes.min(self.children.old.end - before).min(self.children.new.end - now);
         let mut differences = nodes - within;
         let mut compared = 0;
-        for pair in old.nodes[before..before + within].iter().zip(&new.nodes[now..]) {
+        for (one, another) in old.nodes[before..before + within].iter().zip(&new.nodes[now..]) {
             if differences > limit {
                 break;
             }
-            let is_same = match pair {
-                (Node::Number(one), Node::Number(other)) => one == other,
-                (Node::Name(one), Node::Name(other)) if std::ptr::eq(*one, *other) => true,
-                _ => old.is_same_node(before + compared, new, now + compared),
+            let is_same = match (one, another) {
+                (Node::Number(one), Node::Number(another)) => one == another,
+                _ => old.are_same(one, new, another),
             };
             differences += usize::from(!is_same);
             compared += 1;

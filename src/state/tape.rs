@@ -186,7 +186,12 @@ impl Tape {
 
     /// The text of a node in UTF-8; empty if it has none.
     pub(super) fn text(&self, at: usize) -> &[u8] {
-        match self.node(at) {
+        self.text_of(&self.node(at))
+    }
+
+    #[inline]
+    fn text_of(&self, node: &Node) -> &[u8] {
+        match *node {
             Node::Name(name) => name.as_bytes(),
             Node::Text { start, bytes } => {
                 let start = start as usize;
@@ -199,26 +204,76 @@ impl Tape {
 
     /// Whether the value at index `at` equals the value at index `there` in `other`.
     pub(super) fn is_same_at(&self, at: usize, other: &Self, there: usize) -> bool {
-        let nodes = self.after(at) - at;
-        nodes == other.after(there) - there
-            && (0..nodes).all(|place| self.is_same_node(at + place, other, there + place))
+        let ones = self.nodes.get(at..self.after(at)).unwrap_or_default();
+        let others = other.nodes.get(there..other.after(there)).unwrap_or_default();
+        ones.len() == others.len() && ones.iter().zip(others).all(|(one, another)| self.are_same(one, other, another))
     }
 
     /// Whether node `at` equals node `there` of `other`. For lists and objects, compares only the lengths.
     #[inline]
     pub(super) fn is_same_node(&self, at: usize, other: &Self, there: usize) -> bool {
-        match (self.node(at), other.node(there)) {
+        self.are_same(self.nodes.get(at).unwrap_or(&Node::Null), other, other.nodes.get(there).unwrap_or(&Node::Null))
+    }
+
+    /// Like [`is_same_node`](Self::is_same_node), for `one` of this tape's nodes and `another` of the `other`'s.
+    #[expect(clippy::inline_always, reason = "a call takes as long as the comparison")]
+    #[inline(always)]
+    pub(super) fn are_same(&self, one: &Node, other: &Self, another: &Node) -> bool {
+        match (one, another) {
             (Node::Null, Node::Null) => true,
             (Node::Bool(one), Node::Bool(another)) => one == another,
             (Node::Number(one), Node::Number(another)) => one == another,
-            // Equal names usually have the same address.
-            (Node::Name(one), Node::Name(another)) => std::ptr::eq(one, another) || one == another,
             (Node::Text { .. } | Node::Name(_), Node::Text { .. } | Node::Name(_)) => {
-                self.text(at) == other.text(there)
+                self.is_same_text(one, other, another)
             }
             (Node::List { items, .. }, Node::List { items: others, .. }) => items == others,
             (Node::Object { pairs, .. }, Node::Object { pairs: others, .. }) => pairs == others,
             _ => false,
+        }
+    }
+
+    /// Like [`are_same`](Self::are_same), for texts and names.
+    #[expect(clippy::inline_always, reason = "a call takes as long as the comparison")]
+    #[inline(always)]
+    pub(super) fn is_same_text(&self, one: &Node, other: &Self, another: &Node) -> bool {
+        match (one, another) {
+            // Equal names usually have the same address.
+            (Node::Name(one), Node::Name(another)) if std::ptr::eq(*one, *another) => true,
+            // Short texts are compared as numbers, which is much faster than a call of `memcmp`.
+            (&Node::Text { start, bytes: bytes @ ..=16 }, &Node::Text { start: there, bytes: others })
+                if let (Some(one), Some(another)) = (self.word(start), other.word(there)) =>
+            {
+                bytes == others && (one ^ another).trailing_zeros() >= bytes * 8
+            }
+            _ => self.text_of(one) == other.text_of(another),
+        }
+    }
+
+    /// The 16 bytes of text from `start` on, with the first as the lowest.
+    #[inline]
+    fn word(&self, start: u32) -> Option<u128> {
+        let start = start as usize;
+        self.text.get(start..start + 16)?.first_chunk().copied().map(u128::from_le_bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::state::compact::tests::tape;
+
+    #[test]
+    fn texts_that_differ_in_one_byte_or_in_length_are_told_apart() {
+        // A short text is read together with those behind it.
+        let view = |text: &str, behind: &str| tape(&(text, behind.repeat(20)));
+        for length in 0..20 {
+            let text = "a".repeat(length);
+            let is_same = |other: &str, behind| view(&text, "a").is_same_node(1, &view(other, behind), 1);
+            assert!(is_same(&text, "b") && !is_same(&"a".repeat(length + 1), "a"), "{length} bytes");
+            for at in 0..length {
+                let mut other = text.clone();
+                other.replace_range(at..=at, "!");
+                assert!(!is_same(&other, "a"), "byte {at} of {length}");
+            }
         }
     }
 }

@@ -77,20 +77,16 @@ impl Tape {
         }
     }
 
-    /// Converts the last written node to a string key.
-    #[inline]
+    /// Converts the last written node, which is no string, to a string key.
     fn stringify_key(&mut self, at: usize) -> Result<(), Unwritable> {
         let start = place(self.text.len());
-        let written = match self.node(at) {
-            Node::Text { .. } | Node::Name(_) => return Ok(()),
-            Node::Number(number) => number.write(&mut self.text),
-            Node::Bool(value) => write!(self.text, "{value}"),
+        let written = match self.nodes.get(at) {
+            Some(&Node::Number(number)) => number.write(&mut self.text),
+            Some(Node::Bool(value)) => write!(self.text, "{value}"),
             _ => return Err(Unwritable("the keys of a map must be texts or numbers".to_owned())),
         };
         written.map_err(Unwritable::custom)?;
-        self.nodes.truncate(at);
-        let bytes = place(self.text.len()) - start;
-        self.push(Node::Text { start, bytes });
+        self.nodes[at] = Node::Text { start, bytes: place(self.text.len()) - start };
         Ok(())
     }
 
@@ -386,7 +382,10 @@ impl SerializeMap for Open<'_> {
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Unwritable> {
         let at = self.tape.nodes.len();
         key.serialize(&mut *self.tape)?;
-        self.tape.stringify_key(at)
+        match self.tape.nodes.get(at) {
+            Some(Node::Text { .. } | Node::Name(_)) => Ok(()),
+            _ => self.tape.stringify_key(at),
+        }
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Unwritable> {
