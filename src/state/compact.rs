@@ -159,9 +159,11 @@ impl<'a> Encoder<'a> {
         if before.nodes.len() != now.nodes.len() {
             return None;
         }
+        // Items are often unchanged, and a loop that only compares is faster.
+        let Some(same) = before.first_difference(now) else { return Some(Pattern::UNCHANGED) };
         let start = self.data.len();
         let mut pattern = Pattern::UNCHANGED;
-        for (place, pair) in before.nodes.iter().zip(now.nodes).enumerate() {
+        for (place, pair) in (same..).zip(before.nodes[same..].iter().zip(&now.nodes[same..])) {
             match pair {
                 (Node::Name(first), Node::Name(second)) if std::ptr::eq(*first, *second) => {}
                 (Node::Number(first), Node::Number(second)) if first == second => {}

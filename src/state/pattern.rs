@@ -65,6 +65,16 @@ impl<'a> Scalars<'a> {
         Some(Self { nodes: rest.get(..first.descendants())?, is_object })
     }
 
+    /// The place of the first node that is not plainly the same in `other`. Texts are not compared.
+    #[inline]
+    pub(super) fn first_difference(self, other: Self) -> Option<usize> {
+        self.nodes.iter().zip(other.nodes).position(|pair| match pair {
+            (Node::Name(first), Node::Name(second)) => !std::ptr::eq(*first, *second),
+            (Node::Number(first), Node::Number(second)) => first != second,
+            _ => true,
+        })
+    }
+
     /// The child to which the node at `place` belongs.
     #[inline]
     pub(super) fn child(self, place: usize) -> usize {
