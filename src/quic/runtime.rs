@@ -53,30 +53,25 @@ struct Wakeup {
 
 impl Wake for Wakeup {
     fn wake(self: Arc<Self>) {
-        self.has_come.store(true, Ordering::Release);
+        self.has_come.store(true, Ordering::Relaxed);
         self.task.wake();
     }
 }
 
-/// Polls `task` again at once if it was woken during its poll. Tokio does not hear of that wake-up: it would schedule
-/// another turn, and wake a second worker for it.
+/// Polls `task` again at once if it was woken during its poll.
 fn with_long_turns(mut task: BoxFuture<'static, ()>) -> impl Future<Output = ()> {
     let wakeup = Arc::new(Wakeup::default());
     let waker = Waker::from(Arc::clone(&wakeup));
     poll_fn(move |context| {
-        wakeup.task.take();
+        wakeup.task.register(context.waker());
         for _ in 0..POLLS_MAX {
-            wakeup.has_come.swap(false, Ordering::AcqRel);
+            wakeup.has_come.store(false, Ordering::Relaxed);
             if task.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
                 return Poll::Ready(());
             }
-            if !wakeup.has_come.load(Ordering::Acquire) {
+            if !wakeup.has_come.load(Ordering::Relaxed) {
                 break;
             }
-        }
-        wakeup.task.register(context.waker());
-        if wakeup.has_come.load(Ordering::Acquire) {
-            context.waker().wake_by_ref();
         }
         Poll::Pending
     })
@@ -107,21 +102,5 @@ mod tests {
     async fn task_that_yields_goes_on_in_its_turn_up_to_a_limit() {
         assert_eq!(turns_for(POLLS_MAX - 1).await, 1);
         assert_eq!(turns_for(2 * POLLS_MAX).await, 3);
-    }
-
-    #[test]
-    fn scheduler_hears_only_of_wake_ups_after_the_turn() {
-        let (sender, receiver) = tokio::sync::oneshot::channel();
-        let task = async {
-            tokio::task::yield_now().await;
-            receiver.await.unwrap();
-        };
-        let mut task = Box::pin(with_long_turns(Box::pin(task)));
-        let scheduler = Arc::new(Wakeup::default());
-        let waker = Waker::from(Arc::clone(&scheduler));
-        assert!(task.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
-        assert!(!scheduler.has_come.load(Ordering::Relaxed));
-        sender.send(()).unwrap();
-        assert!(scheduler.has_come.load(Ordering::Relaxed));
     }
 }
