@@ -146,7 +146,6 @@ impl Events {
                 spawn(async move {
                     if let Err(error) = events.answer_offer(&room_id).await {
                         tracing::debug!(room = %room_id, %error, "an offered room is left to the next comparison");
-                        events.hosting.compare_soon();
                     }
                 });
             }

@@ -24,14 +24,14 @@ pub(crate) const PERIOD: Duration = Duration::from_secs(1);
 /// between two lists: for this long for each room, up to [`LIST_PAUSE_MAX`].
 const LIST_PAUSE_PER_ROOM: Duration = Duration::from_millis(15);
 const LIST_PAUSE_MAX: Duration = Duration::from_secs(30);
-/// After a sign of a failover, or a loss of data or events, every reconciliation lists the rooms for this long.
+/// After a sign of a failover or a loss of data, every reconciliation lists the rooms for this long.
 const TROUBLE_LASTS: Duration = Duration::from_mins(1);
 
 /// The reconciler's next job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Work {
     Comparison,
-    /// A comparison that nothing has asked for. It lists this server's rooms and offers only if that is due.
+    /// A comparison that nothing has asked for. It lists this server's rooms only if that is due.
     Routine,
     /// Only claim ownerless rooms.
     Claim,
@@ -186,12 +186,12 @@ impl Reconciler {
                 return Err(error);
             }
         }
-        let lists = work != Work::Routine || self.needs_list();
-        let lists_offers = lists && self.local.phase() == Phase::Running;
         // Run every step even if one fails: an unresponsive Redis shard must not block the rooms of other shards.
-        let offered = if lists_offers { self.hosting.take_offers(server).await } else { Ok(()) };
+        let offered =
+            if self.local.phase() == Phase::Running { self.hosting.take_offers(server).await } else { Ok(()) };
         let orphans = self.hosting.take_orphans(server).await;
-        let compared = if lists { self.compare_rooms(server).await } else { Ok(()) };
+        let compared =
+            if work == Work::Routine && !self.needs_list() { Ok(()) } else { self.compare_rooms(server).await };
         offered.and(orphans).and(compared)
     }
 
