@@ -25,7 +25,7 @@ const MEMORY_STEP: u64 = 16 << 20;
 const REFRESH: Duration = Duration::from_secs(30);
 /// Every server reads what one writes, so a fleet writes only about one small change in this time.
 const PAUSE_FOR_EACH_SERVER: Duration = Duration::from_millis(500);
-/// During that pause, a measure must change by so many of its steps.
+/// During that pause, a measure must change by at least so many of its steps.
 const STEPS_IN_PAUSE: f64 = 3.0;
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(1);
 
@@ -79,8 +79,10 @@ pub(super) async fn run(hosting: Arc<Hosting>) {
     }
 }
 
+/// The sooner after a write, the larger a change must be. Otherwise a swing of the whole fleet would swamp the registry.
 fn steps_needed(since_write: Duration, servers: u32) -> f64 {
-    if since_write < PAUSE_FOR_EACH_SERVER * servers { STEPS_IN_PAUSE } else { 1.0 }
+    let pause = PAUSE_FOR_EACH_SERVER * servers;
+    if since_write < pause { STEPS_IN_PAUSE.max(pause.div_duration_f64(since_write)) } else { 1.0 }
 }
 
 impl Report {
@@ -140,6 +142,26 @@ mod tests {
         assert!(!report(0.5, None).is_like(&last, 50, 1.0));
     }
 
+    /// How often a fleet writes in an hour, if each server has this load in each second.
+    fn writes_of_fleet(servers: u32, load: impl Fn(u64) -> Report) -> u32 {
+        let (mut last, mut writes) = (0, 0);
+        for second in 1..3600 {
+            if !load(second).is_like(&load(last), 50, steps_needed(Duration::from_secs(second - last), servers)) {
+                last = second;
+                writes += servers;
+            }
+        }
+        writes
+    }
+
+    #[test]
+    fn fleet_of_any_size_writes_its_wildest_swings_at_most_forty_times_a_second() {
+        for servers in [3, 100, 1000] {
+            let writes = writes_of_fleet(servers, |second| report(if second % 2 == 0 { 0.0 } else { 1.0 }, None));
+            assert!((3600..=40 * 3600).contains(&writes), "{writes} writes in an hour by {servers} servers");
+        }
+    }
+
     #[test]
     fn fleet_of_any_size_writes_its_noise_about_twice_a_second() {
         let noisy = |second: u64| {
@@ -148,15 +170,8 @@ mod tests {
             Report { load: ServerLoad { utilisation, fits, ..ServerLoad::default() }, capacity: None }
         };
         for servers in [3, 100, 1000] {
-            let mut writes = vec![0];
-            for second in 1..3600 {
-                let last = writes[writes.len() - 1];
-                if !noisy(second).is_like(&noisy(last), 50, steps_needed(Duration::from_secs(second - last), servers)) {
-                    writes.push(second);
-                }
-            }
-            let of_fleet = (writes.len() - 1) * servers as usize;
-            assert!((3600..=2 * 3600).contains(&of_fleet), "{of_fleet} writes in an hour by {servers} servers");
+            let writes = writes_of_fleet(servers, noisy);
+            assert!((3600..=2 * 3600).contains(&writes), "{writes} writes in an hour by {servers} servers");
         }
     }
 
