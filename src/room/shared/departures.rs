@@ -19,9 +19,10 @@ impl Departures {
         match (&event.kind, &event.server_id) {
             (EventKind::ServerOnline, Some(server_id)) => _ = self.0.lock().remove(server_id),
             (EventKind::ServerDraining | EventKind::ServerOffline, Some(server_id)) => {
+                let now = Instant::now();
                 let mut departures = self.0.lock();
-                departures.retain(|_, left_at| left_at.elapsed() < RESTART_MAX);
-                departures.insert(server_id.clone(), Instant::now());
+                departures.retain(|_, left_at| now - *left_at < RESTART_MAX);
+                departures.insert(server_id.clone(), now);
             }
             _ => {}
         }
