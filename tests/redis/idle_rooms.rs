@@ -13,7 +13,7 @@ use serde_json::Value;
 use test_support::{redis::RedisServer, wait::until};
 use tokio::time::Instant;
 
-use crate::handles::until_probed;
+use crate::{handles::until_probed, monitor::Monitor};
 
 const ROOMS: u32 = 1_000;
 /// The shortest pause between two lists of so many rooms.
@@ -46,10 +46,11 @@ async fn idle_server(redis: &RedisServer) -> DistributedRoomManager {
 
 /// Counts the lists of all rooms during two probes. Each reconciliation begins with one.
 async fn lists_with_probes(redis: &RedisServer) -> u32 {
-    let before = redis.statistic("cmdstat_hgetall");
+    let monitor = Monitor::start(redis).await;
     until_probed(redis).await;
-    let reads = redis.statistic("cmdstat_hgetall") - before;
-    (1..100).take_while(|lists| f64::from(lists * ROOMS) <= reads).last().unwrap_or(0)
+    // A count of the records that are read would include the first writes of each room.
+    let is_first_page = |line: &&String| line.contains(r#"{table#0}:-" "{\"among\":\"awake\""#);
+    monitor.seen(redis, "probed twice").await.iter().filter(is_first_page).count().try_into().unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -59,6 +60,7 @@ async fn idle_server_lists_its_rooms_seldom() {
     let _manager = idle_server(&redis).await;
     let began = Instant::now();
     let lists = lists_with_probes(&redis).await + lists_with_probes(&redis).await;
+    // The last list may be from a time with few rooms, so the next may follow soon.
     assert!(PAUSE * lists.saturating_sub(1) <= began.elapsed(), "{lists} lists in {:?}", began.elapsed());
 }
 

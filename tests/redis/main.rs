@@ -16,6 +16,7 @@ mod idle_rooms;
 mod last_saves;
 mod library_calls;
 mod lists;
+mod monitor;
 mod nodes;
 mod paused_names;
 mod proxies;

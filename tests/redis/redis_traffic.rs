@@ -1,62 +1,16 @@
 //! Checks the commands sent to Redis: joins never scan, and no command spans two slots.
 
-use std::{
-    collections::BTreeMap,
-    io::{BufRead, BufReader},
-    process::{Child, Command, Stdio},
-    sync::Arc,
-};
+use std::collections::BTreeMap;
 
 use test_support::{
     crowd::crowd,
     player::Player,
     redis::{RedisCluster, RedisServer},
-    wait::until,
 };
 
-use parking_lot::Mutex;
-
-use crate::nodes::started;
+use crate::{monitor::Monitor, nodes::started};
 
 const ARENA: [&str; 2] = ["--room", "arena=relay,max_players=4"];
-
-/// Collects the output of `redis-cli monitor`.
-struct Monitor {
-    process: Child,
-    lines: Arc<Mutex<Vec<String>>>,
-}
-
-impl Monitor {
-    async fn start(redis: &RedisServer) -> Self {
-        let mut command = Command::new("redis-cli");
-        command.args(["-p", &redis.port.to_string(), "monitor"]).stdout(Stdio::piped());
-        let mut process = command.spawn().expect("redis-cli starts");
-        let output = BufReader::new(process.stdout.take().expect("its output"));
-        let lines = Arc::new(Mutex::new(Vec::new()));
-        let kept = Arc::clone(&lines);
-        std::thread::spawn(move || output.lines().map_while(Result::ok).for_each(|line| kept.lock().push(line)));
-        let monitor = Self { process, lines };
-        monitor.seen(redis, "started").await;
-        monitor
-    }
-
-    /// Sends a marker, waits for it to appear, and returns all lines so far.
-    async fn seen(&self, redis: &RedisServer, mark: &str) -> Vec<String> {
-        until("the mark in what Redis did", || async {
-            redis.cli(&["echo", mark]);
-            let lines = self.lines.lock().clone();
-            if lines.iter().any(|line| line.contains(mark)) { Ok(lines) } else { Err(lines.len()) }
-        })
-        .await
-    }
-}
-
-impl Drop for Monitor {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
 
 /// Parses a line such as `1700000000.1 [0 127.0.0.1:5000] "EVALSHA" "…"`. Returns the lowercase command and whether a
 /// script issued it.
