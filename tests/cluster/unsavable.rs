@@ -57,6 +57,23 @@ async fn oversized_state_is_logged_and_counted() {
 }
 
 #[tokio::test]
+async fn data_of_all_players_fits_half_a_snapshot() {
+    for (flags, fitting, too_large) in [
+        (["--room", "relay=relay,max_players=8", "--room-snapshot-bytes-max", "64000"], 3_900, 4_100),
+        (["--room", "relay=relay,max_players=200", "--room-snapshot-bytes-max", "4000000"], 9_900, 10_100),
+    ] {
+        let cluster = Cluster::started(1, &[&["--adapter", "memory"][..], &flags].concat()).await;
+        let join = async |bytes| {
+            let player = Player::connect(&cluster.any().gateway).await.expect("a connection");
+            let joined = player.join_with(json!({ "roomType": "relay", "playerData": "x".repeat(bytes) })).await;
+            joined.err().map(|error| error.code().to_owned())
+        };
+        assert_eq!(join(fitting).await, None, "{flags:?}");
+        assert_eq!(join(too_large).await.as_deref(), Some("INVALID_REQUEST"), "{flags:?}");
+    }
+}
+
+#[tokio::test]
 async fn growing_room_is_reported_and_outlasts_a_drain() {
     let limits = ["--room-snapshot-bytes-max", "8000", "--snapshot-interval-ms", "100"];
     let mut cluster = Cluster::started(3, &[ARENA, limits].concat()).await;

@@ -67,9 +67,9 @@ use crate::{
     manager::{ManagerOptions, OverloadPolicy},
     model::{RoomType, ServerId},
     quic::{ClusterSecret, ClusterSecurity},
-    raft::{FixedTimeouts, RaftConfig, RaftTiming, SnapshotLimits},
+    raft::{FixedTimeouts, RaftConfig, RaftTiming},
     redis::RedisOptions,
-    registry::Format,
+    registry::{Format, SNAPSHOT_BYTES_MAX},
     relay::RelayOptions,
     util::changing_files::ChangingFiles,
 };
@@ -236,10 +236,12 @@ impl NodeConfig {
         if given.player_data_bytes_max.is_none() {
             let snapshot = match &backend {
                 Backend::Raft(config, _) => config.snapshots.room_bytes_max,
-                Backend::Memory(_) | Backend::Redis(..) => SnapshotLimits::default().room_bytes_max,
+                Backend::Memory(options) => options.snapshots.bytes_max,
+                Backend::Redis(options, _) => options.snapshots.bytes_max,
             };
             let seats = rooms.values().map(|spec| spec.config.max_players).fold(seats, u32::max);
-            gateway.player_data_bytes_max = player_data_share(gateway.player_data_bytes_max, snapshot, seats);
+            gateway.player_data_bytes_max =
+                player_data_share(gateway.player_data_bytes_max, snapshot.min(SNAPSHOT_BYTES_MAX), seats);
         }
         let script_release = rooms.values().filter_map(|spec| Some(spec.script()?.release)).max().unwrap_or(0);
         let room_limit = |limit| number("rooms-per-address", Some(limit), 0, 0..=1_000_000);
