@@ -1,6 +1,6 @@
 //! Remembers which servers have just left, since they may only be restarting.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::HashMap, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -12,7 +12,7 @@ pub(crate) const RESTART_MAX: Duration = Duration::from_secs(30);
 
 /// When servers began to drain or went offline, unless they have registered again.
 #[derive(Debug, Default)]
-pub(crate) struct Departures(Mutex<BTreeMap<ServerId, Instant>>);
+pub(crate) struct Departures(Mutex<HashMap<ServerId, Instant>>);
 
 impl Departures {
     pub(crate) fn note(&self, event: &DistributedEvent) {
@@ -21,7 +21,10 @@ impl Departures {
             (EventKind::ServerDraining | EventKind::ServerOffline, Some(server_id)) => {
                 let now = Instant::now();
                 let mut departures = self.0.lock();
-                departures.retain(|_, left_at| now - *left_at < RESTART_MAX);
+                // Only before the map grows, since hundreds of servers may leave at once.
+                if departures.len() == departures.capacity() {
+                    departures.retain(|_, left_at| now - *left_at < RESTART_MAX);
+                }
                 departures.insert(server_id.clone(), now);
             }
             _ => {}
