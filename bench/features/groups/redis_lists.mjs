@@ -1,10 +1,9 @@
 // Lists of 20 open rooms on Redis, beside few and many full ones.
 import { setTimeout as sleep } from "node:timers/promises"
 import { Cluster } from "../support/cluster.mjs"
-import { cpuTime, each } from "../support/work.mjs"
+import { cpuTime, each, median } from "../support/work.mjs"
 
 const OPEN = 20
-const SETTLE_MS = 5000
 const via = "WebSocket, Redis"
 
 /** @type {import("../run.mjs").Group} */
@@ -24,8 +23,6 @@ export default async function* (binary) {
   const fill = () => cluster.http("/roomraft/reserve", { roomType: "table", metadata: { map: "sand" }, players: [`p${full++}`], holdMs: 600_000 })
   for (const size of [200, 4000]) {
     await each(size - full, 16, fill)
-    // Until the server has reported its new load, which makes Redis read its rooms.
-    await sleep(SETTLE_MS)
     await cluster.rest(3000)
     yield { feature: "list 20 open rooms, beside full ones", via, size, cost: await cluster.cost(list({ ...withSpace, notLocked: true })) }
     yield { feature: "list them by space and an attribute", via, size, cost: await cluster.cost(list(onMap("ice"))) }
@@ -46,6 +43,5 @@ async function updateCost(cluster) {
     const { ms } = await cpuTime([Number(cluster.redis?.pid)], () => sleep(500))
     costs.push(ms / Math.max((await reads()) - before, 1))
   }
-  // Some turns also have a read of all rooms, for a report of the load or a comparison.
-  return Math.min(...costs)
+  return median(costs)
 }
