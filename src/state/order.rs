@@ -53,7 +53,8 @@ impl Tape {
             (&old.nodes[rest.old.clone()], &self.nodes[rest.new.clone()])
             && old.is_same_text(before, self, now)
         {
-            let (place, key, nodes) = (rest.old.start, rest.new.start, value.descendants());
+            let (place, key) = (rest.old.start, rest.new.start);
+            let nodes = value.descendants();
             (rest.old.start, rest.new.start) = (place + 2 + old_value.descendants(), key + 2 + nodes);
             if nodes >= nodes_min {
                 self.order_at(key + 1, old, place + 1);
@@ -64,7 +65,8 @@ impl Tape {
         }
         // Pairs that follow each other in both objects, with the new ones among them, by their old place.
         let mut runs = Vec::new();
-        let (mut run_place, mut run_start, mut next_place) = (0, rest.new.start, 0);
+        let (mut run_place, mut run_start) = (0, rest.new.start);
+        let mut next_place = 0;
         for (key, place) in counterparts(old, self, rest.clone(), count as usize) {
             let Some(place) = place else { continue };
             if place != next_place {

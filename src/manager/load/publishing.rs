@@ -144,7 +144,8 @@ mod tests {
 
     /// How often a fleet writes in an hour, if each server has this load in each second.
     fn writes_of_fleet(servers: u32, load: impl Fn(u64) -> Report) -> u32 {
-        let (mut last, mut writes) = (0, 0);
+        let mut last = 0;
+        let mut writes = 0;
         for second in 1..3600 {
             if !load(second).is_like(&load(last), 50, steps_needed(Duration::from_secs(second - last), servers)) {
                 last = second;

@@ -38,7 +38,7 @@ local function relist_chunk(server_id, copy)
   write_hash(base .. 'server:' .. server_id, copy, { relisted = relisted })
 end
 
--- Stores the copy if it is newer than the one here. Replies with a cursor while rooms are left to follow its status.
+-- Stores the copy if it is newer than the one here. Replies whether more rooms must follow its status.
 local function put()
   local copy = server_copy(call.caller)
   if is_newer(call.epoch, call.copy.version, copy) then
@@ -59,7 +59,7 @@ local function put()
   end
   -- A new shard need not wait for its first tick.
   repair_indexes()
-  return { 'OK', copy.relisted == 'all' and '' or copy.relisted }
+  return { 'OK', copy.relisted == 'all' and '' or 'more' }
 end
 
 -- Orphans or disposes of the rooms of an ended registration, one chunk for each call. Replies whether there are more.

@@ -30,8 +30,11 @@ local function index_space_after(after)
     if not room or member_of(room) ~= member then
       -- Its record was evicted. If it stayed open, the counts would ask for one rebuild after another.
       redis.call('ZREM', base .. 'open', member)
-    elseif space_index(room) then
-      redis.call('ZADD', base .. space_index(room), room.number, member)
+    else
+      local index = space_index(room)
+      if index then
+        redis.call('ZADD', base .. index, room.number, member)
+      end
     end
   end
   if #members == INDEXED_CHUNK then
