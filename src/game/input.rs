@@ -201,7 +201,7 @@ impl<'de> VariantAccess<'de> for Content<'de> {
     }
 
     fn struct_variant<V: Visitor<'de>>(self, _: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
-        self.0.deserialize_map(visitor)
+        self.0.for_struct().deserialize_map(visitor)
     }
 }
 

@@ -48,8 +48,8 @@ impl PlayerInput {
         Some(format!(r#"{{"type":{},"data":{data}}}"#, json!(self.message_type)).into_bytes())
     }
 
-    /// The order of the keys in `data`.
-    pub(crate) fn key_order(&self) -> KeyOrder {
-        self.text.as_ref().map_or_default(|text| KeyOrder::of(text.as_bytes()))
+    /// Takes the order of the keys in `data`.
+    pub(crate) fn take_key_order(&mut self) -> KeyOrder {
+        self.text.take().map_or_default(KeyOrder::lazy)
     }
 }

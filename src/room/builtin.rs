@@ -1,6 +1,6 @@
 //! The built-in room: relays messages and keeps a shared state, for games without Rust code of their own.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use async_trait::async_trait;
 use futures_util::{FutureExt, future::BoxFuture};
@@ -12,12 +12,11 @@ use serde_json::{
 
 use super::{
     HostedRoom, LastView, Player, RoomContext, RoomError, RoomHooks, SaveConfig,
-    output::packets::{short_name, state_message, written_message},
+    output::packets::{short_name, state_message, written_game_message, written_message},
 };
 use crate::{
-    model::PlayerId,
     protocol::message::{ERROR, STATE},
-    util::key_order::{InOrder, KeyOrder},
+    util::key_order::KeyOrder,
 };
 
 /// Size limit of the state's JSON text, in bytes.
@@ -50,13 +49,6 @@ struct Setting {
     key: String,
     #[serde(default)]
     value: Value,
-}
-
-/// A player's message as the other players receive it.
-#[derive(Serialize)]
-struct Relayed<'a> {
-    data: InOrder<'a>,
-    from: &'a PlayerId,
 }
 
 impl RelayRoom {
@@ -144,9 +136,14 @@ impl RoomHooks for RelayRoom {
             return Ok(());
         }
         if message_type != SET {
-            // As text, its numbers stay as the sender has written them.
-            let relayed = to_raw_value(&Relayed { data: ctx.key_order.apply(&data), from: player.id() })?;
-            ctx.broadcast(message_type, &relayed, Some(player.id()));
+            // As text, its keys keep their order, and its large integers stay numbers.
+            let data = match ctx.key_order.text() {
+                Some(sent) => Cow::Borrowed(sent),
+                None => serde_json::to_string(&data)?.into(),
+            };
+            let relayed = [r#"{"data":"#, &data, r#","from":"#, &serde_json::to_string(player.id())?, "}"].concat();
+            let message = written_game_message(ctx.effects(), message_type, &relayed);
+            ctx.broadcast_written(message_type, message, Some(player.id()));
             return Ok(());
         }
         let setting = serde_json::from_value(data)

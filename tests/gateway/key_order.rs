@@ -170,6 +170,20 @@ async fn relay_room_passes_on_keys_and_large_numbers_as_they_were_sent() {
     }
 }
 
+#[tokio::test]
+async fn relay_room_passes_on_the_value_of_any_json_and_names_its_sender() {
+    let [server, ..] = relaying().await;
+    let (mut ada, place) = Client::join(&address(&server), RELAY).await.expect("a seat");
+    let (mut ben, _) = Client::join(&address(&server), RELAY).await.expect("a seat");
+    for sent in ["{\n  \"z\" : 1E2,\n  \"a\": \"\\u0041\"\n}", r#"{"a":1,"from":"ben","a":[{"y":1,"x":2}]}"#, "[1, 2]"]
+    {
+        let packet = format!(r#"[3,"RoomMessage",{{"type":"move","data":{sent},"from":"ben"}}]"#);
+        ada.send_text(&packet).await.expect("connected");
+        let data: Value = serde_json::from_str(sent).expect("JSON");
+        assert_eq!(ben.heard("move").await.expect("a message"), json!({ "data": data, "from": place.player_id }));
+    }
+}
+
 #[derive(Default, Serialize, Deserialize)]
 struct Hands {}
 

@@ -330,8 +330,7 @@ mod tests {
             // Only the fast path keeps white space and repeated keys in the text.
             let parts = |mut action| {
                 let Action::Call(Call::RoomMessage(input, _)) = &mut action else { return (action, None) };
-                let ordered = input.key_order().write(&input.data).ok();
-                input.text = None;
+                let ordered = input.take_key_order().write(&input.data).ok();
                 (action, ordered)
             };
             prop_assert_eq!(parts(Sorter::new(1).sort(text.as_bytes())), parts(Sorter::new(1).decode(text.as_bytes())));

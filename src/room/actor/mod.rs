@@ -587,11 +587,11 @@ impl RoomActor {
         }
     }
 
-    async fn deliver(&mut self, player: &Player, input: PlayerInput) {
+    async fn deliver(&mut self, player: &Player, mut input: PlayerInput) {
         if input.message_type == REQUEST && !self.room.is_game() {
             return RoomContext::reject_request(player, &input.data);
         }
-        self.context.key_order = input.key_order();
+        self.context.key_order = input.take_key_order();
         self.call_hook(Hook::Message(player, &input.message_type, input.data)).await;
         self.context.key_order = KeyOrder::Unknown;
     }

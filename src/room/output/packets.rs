@@ -25,17 +25,25 @@ const RELAYED_BYTES_MAX: usize = 32 * 1024 * 1024 - 16 * 1024;
 
 /// Builds a `RoomMessage` packet for a message from the game's code. Problems are reported to the room.
 pub(crate) fn game_message(effects: &Effects, message_type: &str, data: &(impl Serialize + ?Sized)) -> Outgoing {
-    let report = |problem: String| {
-        let name = short_name(message_type);
-        effects.report(Problem::Message(name.clone()), || format!("message {name:?} {problem}"));
-    };
     let data = message_json(data, effects.quotes_integers()).unwrap_or_else(|error| {
-        report(format!("is sent with null, since its data cannot be written as JSON: {error}"));
+        report(effects, message_type, &format!("is sent with null, since its data cannot be written as JSON: {error}"));
         "null".to_owned()
     });
-    let message = written_message(message_type, &data, "");
-    check_relayable(&message).unwrap_or_else(report);
+    written_game_message(effects, message_type, &data)
+}
+
+/// Like [`game_message`], for data that is JSON already.
+pub(in crate::room) fn written_game_message(effects: &Effects, message_type: &str, data: &str) -> Outgoing {
+    let message = written_message(message_type, data, "");
+    if let Err(problem) = check_relayable(&message) {
+        report(effects, message_type, &problem);
+    }
     message
+}
+
+fn report(effects: &Effects, message_type: &str, problem: &str) {
+    let name = short_name(message_type);
+    effects.report(Problem::Message(name.clone()), || format!("message {name:?} {problem}"));
 }
 
 /// Builds a binary message. Problems are reported to the room.

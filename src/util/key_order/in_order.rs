@@ -41,12 +41,19 @@ impl<'a> InOrder<'a> {
         })
     }
 
+    /// A struct takes its fields in any order, so a lazy order is read only if their values have one.
+    pub(crate) fn for_struct(self) -> Self {
+        let is_flat = |fields: &Map<String, Value>| !fields.values().any(KeyOrder::matters_for);
+        let needs_none = self.order.text().is_some() && self.value.as_object().is_some_and(is_flat);
+        if needs_none { Self { order: &LAST.1, ..self } } else { self }
+    }
+
     fn large_integer(self) -> Option<LargeInteger> {
         LargeInteger::parse(self.value.as_str()?)
     }
 
     fn items(self, items: &'a [Value]) -> impl Iterator<Item = Self> {
-        let orders = if let KeyOrder::List(orders) = self.order { &orders[..] } else { &[] };
+        let orders = if let KeyOrder::List(orders) = self.order.resolved() { &orders[..] } else { &[] };
         items.iter().zip(orders.iter().chain(iter::repeat(&LAST.1))).map(move |(value, order)| Self {
             value,
             order,
@@ -146,6 +153,10 @@ impl<'a> Deserializer<'a> for InOrder<'a> {
         }
     }
 
+    fn deserialize_struct<V: Visitor<'a>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value> {
+        self.for_struct().deserialize_any(visitor)
+    }
+
     fn deserialize_str<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value> {
         self.value.deserialize_str(visitor)
     }
@@ -171,7 +182,7 @@ impl<'a> Deserializer<'a> for InOrder<'a> {
 
     forward_to_deserialize_any! {
         <V: Visitor<'a>>
-        bool char bytes byte_buf unit unit_struct tuple tuple_struct struct identifier ignored_any
+        bool char bytes byte_buf unit unit_struct tuple tuple_struct identifier ignored_any
     }
 }
 

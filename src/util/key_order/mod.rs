@@ -4,7 +4,11 @@
 
 mod in_order;
 
-use std::{collections::BTreeMap, fmt, sync::LazyLock};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{LazyLock, OnceLock},
+};
 
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
@@ -28,11 +32,31 @@ pub enum KeyOrder {
     List(Vec<Self>),
     /// The position of each key, and the order within its value.
     Object(BTreeMap<String, (usize, Self)>),
+    /// A JSON text, and its order once that is needed. Most inputs of players never need it.
+    Lazy(Box<(Box<str>, OnceLock<Self>)>),
 }
 
 impl KeyOrder {
     pub(crate) fn of(text: &[u8]) -> Self {
         VALUE_SORTS_KEYS.then(|| serde_json::from_slice(text).ok()).flatten().unwrap_or(Self::Unknown)
+    }
+
+    /// Like [`of`](Self::of), but reads the text only on demand.
+    pub(crate) fn lazy(text: Box<str>) -> Self {
+        Self::Lazy(Box::new((text, OnceLock::new())))
+    }
+
+    /// The text of a [lazy](Self::lazy) order.
+    pub(crate) fn text(&self) -> Option<&str> {
+        if let Self::Lazy(lazy) = self { Some(&lazy.0) } else { None }
+    }
+
+    fn resolved(&self) -> &Self {
+        if let Self::Lazy(lazy) = self { lazy.1.get_or_init(|| Self::of(lazy.0.as_bytes())) } else { self }
+    }
+
+    fn into_resolved(self) -> Self {
+        self.text().map(|text| Self::of(text.as_bytes())).unwrap_or(self)
     }
 
     /// Returns the order within the value of `key`; `None` if there is none to keep.
@@ -42,12 +66,13 @@ impl KeyOrder {
 
     /// Like [`within`](Self::within), for the item of a list.
     pub(crate) fn into_item(self, index: usize) -> Self {
-        if let Self::List(items) = self { items.into_iter().nth(index).unwrap_or_default() } else { Self::Unknown }
+        let Self::List(items) = self.into_resolved() else { return Self::Unknown };
+        items.into_iter().nth(index).unwrap_or_default()
     }
 
     /// Like [`within`](Self::within), but gives up the rest.
     pub(crate) fn into_member(self, key: &str) -> Self {
-        let Self::Object(mut members) = self else { return Self::Unknown };
+        let Self::Object(mut members) = self.into_resolved() else { return Self::Unknown };
         members.remove(key).map_or_default(|(_, order)| order)
     }
 
@@ -76,7 +101,7 @@ impl KeyOrder {
     }
 
     fn member(&self, key: &str) -> Option<&(usize, Self)> {
-        if let Self::Object(members) = self { members.get(key) } else { None }
+        if let Self::Object(members) = self.resolved() { members.get(key) } else { None }
     }
 }
 
@@ -163,5 +188,23 @@ mod tests {
         let order = KeyOrder::of(br#"{"z":[{"y":1,"x":2}],"gone":0,"b":{"d":0,"c":0}}"#);
         let value = json!({ "z": [{ "y": 1, "x": 2 }, { "y": 1, "x": 2 }], "b": 7, "a": null });
         assert_eq!(order.write(&value).unwrap(), r#"{"z":[{"y":1,"x":2},{"x":2,"y":1}],"b":7,"a":null}"#);
+    }
+
+    #[test]
+    fn lazy_order_is_read_only_for_what_can_show_it() {
+        #[derive(Deserialize)]
+        struct Move {
+            y: Value,
+            x: u8,
+        }
+        for (text, is_needed) in [(r#"{"y":[1],"x":2}"#, false), (r#"{"y":{"b":0,"a":0},"x":2}"#, true)] {
+            let value: Value = serde_json::from_str(text).unwrap();
+            let order = KeyOrder::lazy(text.into());
+            let Move { y, x } = order.read(&value).unwrap();
+            assert_eq!(json!({ "y": y, "x": x }), value);
+            assert_eq!(matches!(&order, KeyOrder::Lazy(lazy) if lazy.1.get().is_some()), is_needed, "{text}");
+            assert_eq!(order.write(&value).unwrap(), text);
+            assert_eq!(order.into_member("y"), KeyOrder::of(text.as_bytes()).into_member("y"));
+        }
     }
 }
