@@ -4,6 +4,7 @@ import { Cluster } from "../support/cluster.mjs"
 import { cpuTime, each, median } from "../support/work.mjs"
 
 const OPEN = 20
+const SETTLE_MS = 5000
 const via = "WebSocket, Redis"
 
 /** @type {import("../run.mjs").Group} */
@@ -23,6 +24,8 @@ export default async function* (binary) {
   const fill = () => cluster.http("/roomraft/reserve", { roomType: "table", metadata: { map: "sand" }, players: [`p${full++}`], holdMs: 600_000 })
   for (const size of [200, 4000]) {
     await each(size - full, 16, fill)
+    // New rooms write their details after some seconds, which would count as the cost at rest.
+    await sleep(SETTLE_MS)
     await cluster.rest(3000)
     yield { feature: "list 20 open rooms, beside full ones", via, size, cost: await cluster.cost(list({ ...withSpace, notLocked: true })) }
     yield { feature: "list them by space and an attribute", via, size, cost: await cluster.cost(list(onMap("ice"))) }
