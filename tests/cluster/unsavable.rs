@@ -62,9 +62,12 @@ async fn data_of_all_players_fits_half_a_snapshot() {
         (["--room", "relay=relay,max_players=8", "--room-snapshot-bytes-max", "64000"], 3_900, 4_100),
         (["--room", "relay=relay,max_players=200", "--room-snapshot-bytes-max", "4000000"], 9_900, 10_100),
     ] {
-        let cluster = Cluster::started(1, &[&["--adapter", "memory"][..], &flags].concat()).await;
+        let folder = tempfile::tempdir().expect("a throwaway folder");
+        let mut node = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]).with(&flags);
+        node.start();
+        node.ready().await;
         let join = async |bytes| {
-            let player = Player::connect(&cluster.any().gateway).await.expect("a connection");
+            let player = Player::connect(&node.gateway).await.expect("a connection");
             let joined = player.join_with(json!({ "roomType": "relay", "playerData": "x".repeat(bytes) })).await;
             joined.err().map(|error| error.code().to_owned())
         };

@@ -56,7 +56,7 @@ impl KeyOrder {
     }
 
     fn into_resolved(self) -> Self {
-        self.text().map(|text| Self::of(text.as_bytes())).unwrap_or(self)
+        if let Some(text) = self.text() { Self::of(text.as_bytes()) } else { self }
     }
 
     /// Returns the order within the value of `key`; `None` if there is none to keep.
