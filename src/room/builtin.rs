@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     protocol::message::{ERROR, STATE},
-    util::key_order::KeyOrder,
+    util::{json_text::reads_alike, key_order::KeyOrder},
 };
 
 /// Size limit of the state's JSON text, in bytes.
@@ -138,8 +138,8 @@ impl RoomHooks for RelayRoom {
         if message_type != SET {
             // As text, its keys keep their order, and its large integers stay numbers.
             let data = match ctx.key_order.text() {
-                Some(sent) => Cow::Borrowed(sent),
-                None => serde_json::to_string(&data)?.into(),
+                Some(sent) if reads_alike(sent, &data) => Cow::Borrowed(sent),
+                _ => ctx.key_order.write(&data)?.into(),
             };
             let relayed = [r#"{"data":"#, &data, r#","from":"#, &serde_json::to_string(player.id())?, "}"].concat();
             let message = written_game_message(ctx.effects(), message_type, &relayed);

@@ -8,12 +8,17 @@ use std::{
 };
 
 use serde::{Serialize, ser::Error as _};
-use serde_json::ser::{CompactFormatter, Formatter};
+use serde_json::{
+    Value,
+    ser::{CompactFormatter, Formatter},
+};
 
 /// JavaScript's `Number.MAX_SAFE_INTEGER`. A larger float may be a rounded integer.
 pub(crate) const SAFE_INTEGER_MAX: u64 = (1 << 53) - 1;
 /// The only `f32`, with its negative, whose shortest text gives another number if it is read through an `f64`.
 const ROUNDED_TWICE: f32 = 7.038_531e-26;
+/// How many digits of a number Godot reads, including leading zeros.
+const GODOT_DIGITS_MAX: u8 = 18;
 
 /// Whether JavaScript may round an integer of this size.
 #[inline]
@@ -146,6 +151,32 @@ impl Formatter for &mut Written {
     fn write_raw_fragment<W: ?Sized + Write>(&mut self, writer: &mut W, fragment: &str) -> io::Result<()> {
         self.differs_from_value = true;
         writer.write_all(fragment.as_bytes())
+    }
+}
+
+/// Whether every client reads this text of `value` as it reads the one that the server writes. The C# client keeps
+/// repeated keys, and Godot misreads extreme exponents and drops digits. A string can cause a false "no".
+pub(crate) fn reads_alike(text: &str, value: &Value) -> bool {
+    let mut colons = 0;
+    let mut digits = 0;
+    for byte in text.bytes() {
+        match byte {
+            b'0'..=b'9' if digits == GODOT_DIGITS_MAX => return false,
+            b'e' | b'E' if digits > 0 => return false,
+            b'0'..=b'9' => digits += 1,
+            b'.' => {}
+            _ => digits = 0,
+        }
+        colons += usize::from(byte == b':');
+    }
+    colons == key_count(value)
+}
+
+fn key_count(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => items.iter().map(key_count).sum(),
+        Value::Object(members) => members.len() + members.values().map(key_count).sum::<usize>(),
+        _ => 0,
     }
 }
 

@@ -171,16 +171,27 @@ async fn relay_room_passes_on_keys_and_large_numbers_as_they_were_sent() {
 }
 
 #[tokio::test]
-async fn relay_room_passes_on_the_value_of_any_json_and_names_its_sender() {
+async fn relay_room_rewrites_only_what_a_client_would_misread() {
     let [server, ..] = relaying().await;
     let (mut ada, place) = Client::join(&address(&server), RELAY).await.expect("a seat");
-    let (mut ben, _) = Client::join(&address(&server), RELAY).await.expect("a seat");
-    for sent in ["{\n  \"z\" : 1E2,\n  \"a\": \"\\u0041\"\n}", r#"{"a":1,"from":"ben","a":[{"y":1,"x":2}]}"#, "[1, 2]"]
-    {
+    let mut ben = Client::join(&address(&server), RELAY).await.expect("a seat").0.into_socket();
+    let plain = r#"{"z": [{"y": 0.30000000000000004, "x": true}], "from": "\u0041"}"#;
+    for (sent, expected) in [
+        (plain, plain),
+        (r#"{"z":"x","a":0,"z":2}"#, r#"{"z":2,"a":0}"#),
+        (r#"{"z":[{"y":1,"y":2}],"a":0}"#, r#"{"z":[{"y":2}],"a":0}"#),
+        (r#"{"z":0.0000012345678901234567,"a":0}"#, r#"{"z":1.2345678901234567e-6,"a":0}"#),
+        (r#"{"z":0e999,"a":0}"#, r#"{"z":0.0,"a":0}"#),
+    ] {
         let packet = format!(r#"[3,"RoomMessage",{{"type":"move","data":{sent},"from":"ben"}}]"#);
         ada.send_text(&packet).await.expect("connected");
-        let data: Value = serde_json::from_str(sent).expect("JSON");
-        assert_eq!(ben.heard("move").await.expect("a message"), json!({ "data": data, "from": place.player_id }));
+        let heard = loop {
+            let packet = ben.next().await.expect("an open socket").expect("a packet").to_string();
+            if packet.contains(r#""move""#) {
+                break packet;
+            }
+        };
+        assert!(heard.contains(&format!(r#"{{"data":{expected},"from":"{}"}}"#, place.player_id)), "{heard}");
     }
 }
 
