@@ -138,7 +138,7 @@ impl RoomHooks for RelayRoom {
         if message_type != SET {
             // As text, its keys keep their order, and its large integers stay numbers.
             let data = match ctx.key_order.text() {
-                Some(sent) if reads_alike(sent, &data) => Cow::Borrowed(sent),
+                Some(sent) if reads_alike(sent.as_bytes(), &data) => Cow::Borrowed(sent),
                 _ => ctx.key_order.write(&data)?.into(),
             };
             let relayed = [r#"{"data":"#, &data, r#","from":"#, &serde_json::to_string(player.id())?, "}"].concat();

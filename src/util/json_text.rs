@@ -155,21 +155,24 @@ impl Formatter for &mut Written {
 }
 
 /// Whether every client reads this text of `value` as it reads the one that the server writes. The C# client keeps
-/// repeated keys, and Godot misreads extreme exponents and drops digits. A string can cause a false "no".
-pub(crate) fn reads_alike(text: &str, value: &Value) -> bool {
-    let mut colons = 0;
+/// repeated keys, and Godot misreads extreme exponents and drops digits.
+pub(crate) fn reads_alike(text: &[u8], value: &Value) -> bool {
+    let mut at = 0;
+    let mut keys = 0;
     let mut digits = 0;
-    for byte in text.bytes() {
+    while let Some(byte) = text.get(at) {
+        at += 1;
         match byte {
-            b'0'..=b'9' if digits == GODOT_DIGITS_MAX => return false,
+            b'"' => at = closing_quote(text, at).map_or(text.len(), |end| end + 1),
+            b':' => keys += 1,
             b'e' | b'E' if digits > 0 => return false,
+            b'0'..=b'9' if digits == GODOT_DIGITS_MAX => return false,
             b'0'..=b'9' => digits += 1,
             b'.' => {}
             _ => digits = 0,
         }
-        colons += usize::from(byte == b':');
     }
-    colons == key_count(value)
+    keys == key_count(value)
 }
 
 fn key_count(value: &Value) -> usize {

@@ -175,7 +175,7 @@ async fn relay_room_rewrites_only_what_a_client_would_misread() {
     let [server, ..] = relaying().await;
     let (mut ada, place) = Client::join(&address(&server), RELAY).await.expect("a seat");
     let mut ben = Client::join(&address(&server), RELAY).await.expect("a seat").0.into_socket();
-    let plain = r#"{"z": [{"y": 0.30000000000000004, "x": true}], "from": "\u0041"}"#;
+    let plain = r#"{"z": [{"y": 0.30000000000000004, "x": true}], "from": "\u0041\" 1e3:"}"#;
     for (sent, expected) in [
         (plain, plain),
         (r#"{"z":"x","a":0,"z":2}"#, r#"{"z":2,"a":0}"#),
