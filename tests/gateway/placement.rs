@@ -6,7 +6,7 @@ use futures_util::{StreamExt, stream};
 use roomraft::{
     adapter::{Consistency, DistributedAdapter},
     model::{PlayerId, RoomQuery},
-    room::{Connection, DistributedRoomManager, JoinOutcome, ManagerOptions, RelayRoom, RoomConfig},
+    room::{Connection, DistributedRoomManager, JoinOutcome, ManagerOptions, OverloadPolicy, RelayRoom, RoomConfig},
     routing::{LoadBalancedRouter, Strategy},
 };
 use serde_json::Value;
@@ -23,6 +23,8 @@ async fn start(adapters: &Adapters, strategy: Strategy) -> [DistributedRoomManag
         let options = ManagerOptions::new(name, name, 1).expect("a valid name");
         let manager =
             DistributedRoomManager::new(Arc::clone(adapter), ManagerOptions { router, seat_hold: DEADLINE, ..options });
+        // The other tests of this process would count as load, which goes before the strategy.
+        manager.set_overload_policy(OverloadPolicy::Ignore);
         manager.define("quad", RoomConfig::new().max_players(4), RelayRoom::default).expect("a valid type");
         manager
     });
