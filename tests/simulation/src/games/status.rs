@@ -36,5 +36,9 @@ async fn problems(server: Arc<Server>) -> Vec<String> {
     }
     // A stop without a majority leaves files, which only an operator removes.
     problems.retain(|problem| problem != "LostRooms");
+    // Beside nodes without partners, too few witnesses may be left for good.
+    if server.world.rules(|rules| !rules.timelines.loners.is_empty()) {
+        problems.retain(|problem| problem != "NoWitnesses");
+    }
     problems
 }
