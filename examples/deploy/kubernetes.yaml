@@ -64,7 +64,7 @@ spec:
       containers:
         - name: roomraft
           # The image of the Containerfile beside this file, in your registry. With `latest`, any restart could be an update.
-          image: roomraft:0.2.0
+          image: roomraft:0.3.0
           lifecycle:
             # Load balancers keep sending players until their health checks have failed several times.
             preStop: { sleep: { seconds: 30 } }

@@ -26,7 +26,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: restore
-      image: roomraft:0.2.0
+      image: roomraft:0.3.0
       args: [restore, --input, "-", --data-dir, /data/node]
       stdin: true
       stdinOnce: true

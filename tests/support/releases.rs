@@ -17,7 +17,7 @@ impl Release {
     /// The newest data format that this release reads, for `ROOMRAFT_FORMAT_MAX`.
     pub fn format(self) -> &'static str {
         match self {
-            Self::Last => "9",
+            Self::Last => "10",
         }
     }
 }

@@ -225,7 +225,7 @@ function shown(key, value) {
 import { execFile, spawn } from "node:child_process";
 
 // src/gateway/web/package.json
-var version = "0.2.0";
+var version = "0.3.0";
 
 // src/sdk/js/testing/program.js
 var VERSION_TIMEOUT_MS = 3e4;
