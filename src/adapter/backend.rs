@@ -7,9 +7,9 @@ use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
 use super::{
-    AdapterError, AdapterResult, BackendNode, ClaimDetails, Consistency, DeathReport, DistributedAdapter, EventFilter,
-    EventStream, Freshness, InternalRegistry, RawSnapshot, Recipient, RemoteRegistry, ServerList, ShardedRegistry,
-    StoreStatus, retry,
+    AdapterResult, BackendNode, ClaimDetails, Consistency, DeathReport, DistributedAdapter, EventFilter, EventStream,
+    Freshness, InternalRegistry, RawSnapshot, Recipient, RemoteRegistry, ServerList, ShardedRegistry, StoreStatus,
+    retry,
 };
 use crate::{
     health::HealthProblem,
@@ -41,28 +41,14 @@ impl Backend {
         Some(self.extras()?.registry)
     }
 
-    /// The backend's internal calls; `None` if it has none, or while it refuses internal operations.
-    pub(crate) async fn writable(&self) -> AdapterResult<Option<&dyn InternalRegistry>> {
-        let Some(registry) = self.internal() else { return Ok(None) };
-        match registry.check_writable().await {
-            Err(AdapterError::Rejected(_)) => Ok(None),
-            checked => checked.map(|()| Some(registry)),
+    pub(crate) fn warn_of_missing_features(&self) {
+        if self.internal().is_none() {
+            tracing::warn!(
+                adapter = self.name(),
+                "this adapter lacks features, such as idempotency keys: a `RegistryBackend` has them. A wrapper should \
+                 pass on `DistributedAdapter::extras`, or it also loses rooms that Redis would keep or recover"
+            );
         }
-    }
-
-    pub(crate) async fn warn_of_missing_features(&self) {
-        let advice = match self.internal() {
-            None => {
-                "a `RegistryBackend` has them. A wrapper should pass on `DistributedAdapter::extras`, or it also loses \
-                 rooms that Redis would keep or recover"
-                    .to_owned()
-            }
-            Some(registry) => match registry.check_writable().await {
-                Err(AdapterError::Rejected(problem)) => problem.to_string(),
-                _ => return,
-            },
-        };
-        tracing::warn!(adapter = self.name(), "this adapter lacks features, such as idempotency keys: {advice}");
     }
 
     pub(crate) fn backend_node(&self) -> Option<&dyn BackendNode> {
@@ -218,7 +204,7 @@ impl Backend {
         room: NewRoom,
     ) -> AdapterResult<RoomRegistration> {
         if creator == Creator::Join
-            && let Some(registry) = self.writable().await?
+            && let Some(registry) = self.internal()
         {
             return registry.register_unused_room(server, room).await;
         }
@@ -330,7 +316,7 @@ impl Backend {
     }
 
     pub(crate) async fn park_crashing_room(&self, run: &RoomEpoch, reason: &str, pause_ms: u64) -> AdapterResult<()> {
-        let Some(registry) = self.writable().await? else { return self.give_up_room(run, reason).await };
+        let Some(registry) = self.internal() else { return self.give_up_room(run, reason).await };
         registry.park_crashing_room(run, reason, pause_ms).await
     }
 

@@ -42,10 +42,6 @@ pub(crate) type ClaimDetails = (Option<RoomFailure>, RoomDetails);
 /// The internal calls of a backend.
 #[async_trait]
 pub trait InternalRegistry: Send + Sync {
-    /// Fails with `Rejected(Invalid)` while the backend refuses internal operations, by a local read.
-    async fn check_writable(&self) -> AdapterResult<()> {
-        Ok(())
-    }
     /// The calls that need more than the registry, on Raft and Redis.
     fn backend_node(&self) -> Option<&dyn BackendNode>;
     /// The cheaper reads of a registry in another process.

@@ -33,7 +33,6 @@ const APPLY_WAIT: Duration = Duration::from_millis(50);
 const DUE_CHOICE: usize = 2_048;
 
 async fn propose(backend: &impl RegistryBackend, operation: InternalOperation) -> AdapterResult<Reply> {
-    backend.check_writable().await?;
     backend.propose(Operation::Internal(operation)).await
 }
 
@@ -62,14 +61,6 @@ fn with_wall_time(backend: &impl RegistryBackend, mut stored: StoredCall) -> Sto
 
 #[async_trait]
 impl<B: RegistryBackend> InternalRegistry for B {
-    async fn check_writable(&self) -> AdapterResult<()> {
-        // Raft's log has internal operations in a form of their own, which the last release reads.
-        if self.roomraft_node().is_none() {
-            self.look(Consistency::Local, Registry::check_internal_variant).await??;
-        }
-        Ok(())
-    }
-
     fn backend_node(&self) -> Option<&dyn BackendNode> {
         self.roomraft_node()
     }
@@ -180,8 +171,6 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     async fn store_endings(&self, new: NewEndings) -> AdapterResult<()> {
-        // A node of 0.1.11 would stop at this entry.
-        self.look(Consistency::Local, Registry::check_endings).await??;
         outcome::done(propose(self, InternalOperation::StoreEndings(new)).await?)
     }
 
@@ -339,10 +328,6 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     async fn set_room_used(&self, room: &RoomEpoch) -> AdapterResult<()> {
-        if self.check_writable().await.is_err() {
-            // A lagging node may not know the format yet, and a refusal would leave a used room to be removed.
-            self.view(Consistency::Linearizable).await?;
-        }
         outcome::done(propose(self, InternalOperation::SetRoomUsed(room.clone())).await?)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, time::Duration};
 
-use crate::protocol::{COUNTS, ErrorCode, LAST_SEND, PLAYER_DATA, REMEMBERS, RefusalReason};
+use crate::protocol::{ErrorCode, RefusalReason};
 
 /// The suffix appended to the error message for each refusal reason. The reason is stored in the message because adding
 /// a field to `ClientError::Refused` would be a breaking change.
@@ -146,12 +146,6 @@ pub(super) const fn is_temporary(code: &ErrorCode) -> bool {
 
 /// Builds the message of [`ClientError::Refused`] from the server's message and the refusal reason.
 pub(crate) fn refusal_text(message: &str, reason: Option<RefusalReason>) -> String {
-    // A server of 0.1.11 lists these as unknown, which is not the game's mistake.
-    let is_added = |name| [COUNTS, REMEMBERS, LAST_SEND, PLAYER_DATA].contains(&name);
-    let message = match message.rsplit_once("; unknown fields: ") {
-        Some((start, names)) if names.split(", ").all(is_added) => start,
-        _ => message,
-    };
     let ending = REASONS.iter().find(|(known, _)| Some(*known) == reason).map_or("", |(_, ending)| ending);
     format!("{message}{ending}")
 }

@@ -142,8 +142,8 @@ async fn try_case(name: &str, backend: Backend) -> bool {
     };
     let whole = async {
         let cluster = Cluster::connect(backend).await;
-        if name.starts_with("built_in::") && cluster.handles()[0].writable().await.unwrap().is_none() {
-            println!("{name} ... skipped: the adapter has no extras, or its data format is old");
+        if name.starts_with("built_in::") && cluster.handles()[0].internal().is_none() {
+            println!("{name} ... skipped: the adapter has no extras");
             cluster.stop().await;
             return false;
         }

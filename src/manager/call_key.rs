@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::{
-    adapter::{AdapterError, InternalRegistry},
+    adapter::AdapterError,
     manager::DistributedRoomManager,
     registry::{KeyEntry, Rejection},
     util::log_limit::log_limited,
@@ -67,17 +67,8 @@ impl DistributedRoomManager {
         decode(self.store_key(key, true, json!(result)).await?.1)
     }
 
-    /// Returns the registry if it can store keys.
-    pub(crate) async fn key_registry(&self) -> Result<Option<&dyn InternalRegistry>, AdapterError> {
-        if self.adapter().writable().await?.is_none() {
-            // A node that has just started may not know the format yet. This read brings it up to date.
-            self.servers().await?;
-        }
-        self.adapter().writable().await
-    }
-
     async fn store_key(&self, key: &CallKey, is_final: bool, content: Value) -> Result<(bool, Value), KeyError> {
-        let registry = self.key_registry().await?.ok_or(KeyError::Unsupported)?;
+        let registry = self.adapter().internal().ok_or(KeyError::Unsupported)?;
         let entry = KeyEntry { is_final, text: json!((&key.fingerprint, content)).to_string().into() };
         let stored = registry.store_key(&key.hash, entry).await.map_err(|error| match error {
             AdapterError::Rejected(Rejection::StoreFull) => {

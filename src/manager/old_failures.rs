@@ -15,12 +15,10 @@ use crate::{
 /// Interval for repeating the search after an error.
 const PERIOD: Duration = Duration::from_secs(2);
 
-/// Searches once, as soon as the backend stores pauses.
+/// Searches once.
 pub(super) async fn retry_old_failures(local: Arc<LocalServer>) {
     let Some(registry) = local.adapter.internal() else { return };
-    while registry.check_writable().await.is_err()
-        || retry_all(&*local.adapter, registry).await.is_err_and(|error| error.is_temporary())
-    {
+    while retry_all(&*local.adapter, registry).await.is_err_and(|error| error.is_temporary()) {
         sleep(PERIOD).await;
     }
 }

@@ -128,7 +128,7 @@ impl DistributedRoomManager {
     /// Disposes of an ownerless room without running it.
     async fn dispose_ownerless(&self, record: RoomRegistration, reason: &str) -> AdapterResult<()> {
         let adapter = self.adapter();
-        if let Some(registry) = adapter.writable().await? {
+        if let Some(registry) = adapter.internal() {
             return registry.dispose_ownerless(&record.room_epoch(), reason).await;
         }
         let claimant = self

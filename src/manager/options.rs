@@ -6,10 +6,7 @@ use super::public_address;
 use crate::{
     bounds::{HEARTBEAT_INTERVAL, MIGRATION_TIMEOUT, SEAT_HOLD},
     clock::Clock,
-    model::{
-        InvalidId, Metadata, NewServer, Place, ServerId,
-        encoding::{last_release, server_keys::RELEASE},
-    },
+    model::{InvalidId, Metadata, NewServer, Place, ServerId, encoding::server_keys::RELEASE},
     routing::{LoadBalancedRouter, Router},
 };
 
@@ -130,7 +127,7 @@ impl ManagerOptions {
         let address = if self.server_address.is_empty() { "127.0.0.1" } else { &self.server_address };
         NewServer {
             capacity: self.capacity,
-            metadata: last_release::with_marks(&release.merged(&metadata)),
+            metadata: release.merged(&metadata),
             ..NewServer::new(self.server_id.clone(), address, self.server_port)
         }
     }

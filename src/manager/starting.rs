@@ -101,7 +101,7 @@ impl DistributedRoomManager {
         local.shared.caller.start(&local.shared.health);
         // In a task, since no later call repeats it if this one is dropped.
         let _ = spawn(Arc::clone(&local.shared.caller).declare_end_service()).await;
-        local.adapter.warn_of_missing_features().await;
+        local.adapter.warn_of_missing_features();
         Ok(())
     }
 }

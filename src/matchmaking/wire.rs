@@ -28,9 +28,6 @@ const MESSAGE_BYTES: usize = 128 * 1024;
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Batch {
     pub(super) server_id: ServerId,
-    /// Only written: see `last_release`.
-    #[serde(default)]
-    pub(super) version: u32,
     pub(super) session: u64,
     /// Sequence number; 0 starts a session.
     pub(super) serial: u64,
@@ -69,9 +66,6 @@ pub(super) struct Reply {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Status {
-    /// Only written: see `last_release`.
-    #[serde(default)]
-    pub(super) version: u32,
     pub(super) key: ResumeKey,
     pub(super) players: usize,
     pub(super) expected_ms: Option<u64>,

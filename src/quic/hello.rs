@@ -25,7 +25,7 @@ pub(super) const HELLO_BYTES_MAX: usize = 4096;
 /// The newest format of commands and records that this program reads. The registry defines the formats.
 pub(crate) const FORMAT_MAX: u32 = 10;
 /// The format that every peer must read, whatever its cluster has used so far.
-pub(crate) const FORMAT_MIN: u32 = 9;
+pub(crate) const FORMAT_MIN: u32 = 10;
 
 /// The random number that identifies a cluster.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

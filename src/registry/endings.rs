@@ -56,7 +56,9 @@ pub(super) struct Endings {
 impl Registry {
     /// Stores all of the records, or none.
     pub(super) fn store_endings(&mut self, effects: &Effects, new: &NewEndings) -> Outcome {
-        self.check_endings()?;
+        if self.format < Format::Tenth {
+            return Err(Rejection::Invalid("this needs data format 10".to_owned()).into());
+        }
         let growth: u64 = new.records.iter().map(|(_, bytes)| counted_bytes(bytes)).sum();
         if self.endings.bytes + growth > self.table_bytes_max().min(BYTES_MAX) {
             return Err(Rejection::StoreFull.into());
@@ -68,12 +70,6 @@ impl Registry {
             self.swap_ending(&key(&new.room_id, name), Some(EndingRecord { bytes, deadline_ms }));
         }
         Ok(Reply::Done)
-    }
-
-    /// Fails unless the data format has endings.
-    pub(crate) fn check_endings(&self) -> Result<(), Rejection> {
-        let problem = "this needs data format 10: update all nodes, and remove ROOMRAFT_FORMAT_MAX";
-        if self.format >= Format::Tenth { Ok(()) } else { Err(Rejection::Invalid(problem.to_owned())) }
     }
 
     pub(super) fn mark_ending(&mut self, effects: &Effects, room_id: &RoomId) {

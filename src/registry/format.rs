@@ -4,7 +4,7 @@
 //! enabled by a command: the leader raises the format once every member supports it, and all nodes switch at the same
 //! log index. A node that does not support the current format is rejected with an explanatory error.
 //!
-//! Servers work with format 9 or later, and raise an older registry before they use it. The rules of the older formats
+//! Servers work with format 10 or later, and raise an older registry before they use it. The rules of the older formats
 //! remain because nodes replay old logs.
 //!
 //! | format | since then |
@@ -54,7 +54,7 @@ impl Format {
     pub const NEWEST: Self = Self::Tenth;
 
     /// The oldest format that servers work with: that of the last release. Older data is read, and then raised to it.
-    pub(crate) const OLDEST_IN_USE: Self = Self::Ninth;
+    pub(crate) const OLDEST_IN_USE: Self = Self::Tenth;
 
     /// Returns the number that nodes announce for this format, starting at 1.
     pub fn number(self) -> u32 {

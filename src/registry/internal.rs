@@ -68,13 +68,6 @@ pub enum InternalOperation {
 }
 
 impl Registry {
-    /// Fails unless all servers can decode `Operation::Internal`, which came with data format 10.
-    pub(crate) fn check_internal_variant(&self) -> Result<(), Rejection> {
-        let problem =
-            "this needs data format 10: once all servers know it, the backend must apply `Operation::RaiseFormat`";
-        if self.format >= Format::Tenth { Ok(()) } else { Err(Rejection::Invalid(problem.to_owned())) }
-    }
-
     pub(super) fn operate_internal(&mut self, effects: &mut Effects, operation: &InternalOperation) -> Outcome {
         if self.format < Format::Eighth {
             return Err(Rejection::Invalid("this needs data format 8".to_owned()).into());

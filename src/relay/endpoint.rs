@@ -297,7 +297,7 @@ impl Relay {
             if let Some(stream) = room_streams.get(&key)
                 && let Some(number) = stream.add_player(Arc::clone(&player))
             {
-                return RelayedSession { stream: Arc::clone(stream), number, player, version: host.version() };
+                return RelayedSession { stream: Arc::clone(stream), number, player };
             }
             let (stream, to_send) = RoomStream::new();
             room_streams.insert(key.clone(), Arc::clone(&stream));

@@ -14,10 +14,10 @@ use crate::{
 };
 
 /// The newest frame version that this server supports. Each server publishes its version, and a stream uses the lower
-/// version of its two ends. Version 7 added `HasReadAll`, `Arrive`, `Send` and `HandledSends`.
+/// version of its two ends.
 pub(super) const VERSION: u32 = 7;
-/// The version of 0.1.11.
-pub(super) const VERSION_MIN: u32 = 6;
+/// The version of 0.2.0.
+pub(super) const VERSION_MIN: u32 = 7;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -84,8 +84,7 @@ pub(super) enum ToHost {
     Gone { player: u32 },
     /// The player's client reads the compact form of a room's state. Follows its request to enter.
     ReadsCompact { player: u32 },
-    /// A player asks to enter a room. `call` is the id of the client's request, as JSON text; it is `None` if the
-    /// gateway is reconnecting the player automatically.
+    /// No longer sent.
     EnterAs { player: u32, entry: Entry, call: Option<String>, login: KeptLogin },
     /// Why the player's connection has closed. Sent right before `Gone`.
     Disconnected { player: u32, cause: DisconnectCause },
@@ -95,7 +94,8 @@ pub(super) enum ToHost {
     Pong { player: u32 },
     /// The player has read `$left`. Sent right before `Gone`.
     HasReadAll { player: u32 },
-    /// Like `EnterAs`, with what the client has said of itself.
+    /// A player asks to enter a room. `call` is the id of the client's request, as JSON text; it is `None` if the
+    /// gateway is reconnecting the player automatically.
     Arrive { player: u32, entry: Entry, call: Option<String>, login: KeptLogin, arrival: Arrival },
     /// Like `Say`, with the number that the client has given the message.
     Send { player: u32, number: u64, message: Bytes, send: u64 },

@@ -104,10 +104,11 @@ impl RemotePlayers<'_> {
         }
         while let Some(frame) = read_message(stream).await? {
             match frame {
-                ToHost::Enter { .. } => return Err(QuicError::Malformed("an entry without a login".to_owned())),
-                ToHost::EnterAs { player, entry, call, login } => self.let_in(player, entry, call, login, None),
+                ToHost::Enter { .. } | ToHost::EnterAs { .. } => {
+                    return Err(QuicError::Malformed("an entry of an earlier version".to_owned()));
+                }
                 ToHost::Arrive { player, entry, call, login, arrival } => {
-                    self.let_in(player, entry, call, login, Some(arrival));
+                    self.let_in(player, entry, call, login, arrival);
                 }
                 // Blocking the whole stream on a full mailbox is fine: all players on the stream are in the same room.
                 ToHost::Say { player, number, message } => self.say(player, number, &message, None).await,
@@ -157,7 +158,7 @@ impl RemotePlayers<'_> {
     }
 
     /// Spawns the task that joins a player and runs its session.
-    fn let_in(&self, player: u32, entry: Entry, call: Option<String>, login: KeptLogin, arrival: Option<Arrival>) {
+    fn let_in(&self, player: u32, entry: Entry, call: Option<String>, login: KeptLogin, arrival: Arrival) {
         let queue = Arc::new(PlayerQueue {
             queue: Arc::clone(&self.queue),
             gateway: self.gateway.clone(),
@@ -167,8 +168,7 @@ impl RemotePlayers<'_> {
         });
         let connection = Connection::shared(Arc::clone(&queue) as Arc<dyn SharedQueue>);
         connection.set_login(login);
-        // A gateway that enters without a call brings back the client that had the seat.
-        connection.set_arrival(arrival.unwrap_or(Arrival { remembers: call.is_none(), ..Arrival::default() }));
+        connection.set_arrival(arrival);
         connection.set_pinger(Arc::<PlayerQueue>::downgrade(&queue));
         let (session, room_id, wants_to_leave) = Default::default();
         let remote = Arc::new(RemotePlayer { connection, queue, session, room_id, wants_to_leave });

@@ -22,8 +22,6 @@ pub(crate) struct RelayedSession {
     /// The player's number on the stream.
     pub(super) number: u32,
     pub(super) player: Arc<RelayedPlayer>,
-    /// The frame version of the stream.
-    pub(super) version: u32,
 }
 
 impl RelayedSession {
@@ -37,11 +35,7 @@ impl RelayedSession {
         *self.player.reply.lock() = Some(reply);
         let connection = &self.player.connection;
         let login = connection.login();
-        self.stream.send(if self.version >= 7 {
-            ToHost::Arrive { player, entry, call, login, arrival: connection.arrival() }
-        } else {
-            ToHost::EnterAs { player, entry, call, login }
-        });
+        self.stream.send(ToHost::Arrive { player, entry, call, login, arrival: connection.arrival() });
         if connection.reads_compact() {
             self.stream.send(ToHost::ReadsCompact { player });
         }
@@ -65,7 +59,7 @@ impl Session for RelayedSession {
         let number = backlog.say(SentMessage { text: text.clone(), send: message.send, memory: message.memory })?;
         self.player.timing.said(number);
         let player = self.number;
-        self.stream.send(match message.send.filter(|_| self.version >= 7) {
+        self.stream.send(match message.send {
             Some(send) => ToHost::Send { player, number, message: text, send },
             None => ToHost::Say { player, number, message: text },
         });
@@ -120,7 +114,7 @@ impl Drop for RelayedSession {
         if let Some(cause) = self.player.connection.close_cause() {
             self.stream.send(ToHost::Disconnected { player: self.number, cause });
         }
-        let awaits_proof = self.version >= 7 && self.player.was_sent_left.load(Ordering::Acquire);
+        let awaits_proof = self.player.was_sent_left.load(Ordering::Acquire);
         if !awaits_proof || tokio::runtime::Handle::try_current().is_err() {
             return self.stream.leave(self.number);
         }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use roomraft::{
     async_trait,
     game::hosted,
-    internals::{ClusterStatus, NodeControl, NodeView, OpsListener, OpsState, ProblemKind, internal_registry},
+    internals::{ClusterStatus, NodeControl, NodeView, OpsListener, OpsState, ProblemKind},
     ops::OpsToken,
     prelude::*,
     room::DrainReport,
@@ -100,8 +100,6 @@ async fn start_failing(adapter: RaftAdapter) -> DistributedRoomManager {
     manager.define("match", Match::CONFIG, hosted::<Match>).unwrap();
     manager.define_service("results", async |_| Err::<(), _>(ServiceError::permanent("no table"))).unwrap();
     manager.start().await.unwrap();
-    let registry = internal_registry(&**manager.adapter()).unwrap();
-    until("the newest format", async || registry.check_writable().await).await;
     manager
 }
 

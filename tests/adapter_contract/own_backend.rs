@@ -122,14 +122,9 @@ async fn own_backend_stores_requests_to_services() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn log_stays_readable_for_the_last_release_until_the_format_is_raised() {
-    assert_eq!(play(Format::Ninth).await, (false, true));
-}
-
-#[tokio::test(start_paused = true)]
 async fn backend_that_never_raises_the_format_gets_that_of_the_last_release() {
     let backend = Arc::new(Logged::default());
-    assert_eq!(play_on(&backend).await, (false, true));
-    assert_eq!(backend.registry.lock().format(), Format::Ninth);
+    assert_eq!(play_on(&backend).await, (true, false));
+    assert_eq!(backend.registry.lock().format(), Format::Tenth);
     assert!(backend.log.lock()[0].contains("RaiseFormat"), "no command runs under older rules");
 }

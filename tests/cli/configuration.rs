@@ -47,7 +47,7 @@ fn invalid_flag_is_named_in_the_error() {
         ("node --adapter redis --redis-url rediss://a --redis-cert a.pem", &["--redis-key", "missing"]),
         ("node --adapter redis --redis-url redis://a --redis-password-file /nonexistent/p", &["--redis-password-file"]),
         ("node --adapter memory --capacity -5", &["--capacity", "-5", "1 to"]),
-        ("node --adapter memory --format-max 8", &["--format-max", "9 to"]),
+        ("node --adapter memory --format-max 9", &["--format-max", "10 to"]),
         ("node --adapter memory --capacity 0", &["--capacity", "1 to"]),
         ("node --adapter memory --capacity many", &["--capacity", "many", "whole number"]),
         ("node --adapter memory --capacity 99999999999999999999", &["--capacity", "whole number"]),

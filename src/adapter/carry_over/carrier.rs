@@ -60,7 +60,7 @@ impl<'a> Carrier<'a> {
 
     /// Tells the new backend that a type sleeps, so that its parked rooms outlast the snapshot TTL.
     pub(super) async fn declare_sleeping(&self, room_type: &RoomType) -> AdapterResult<()> {
-        if let Some(registry) = self.to.writable().await? {
+        if let Some(registry) = self.to.internal() {
             registry.declare_sleep(&self.server, room_type, SleepRule::Keep).await?;
         }
         Ok(())
@@ -113,7 +113,7 @@ impl<'a> Carrier<'a> {
             self.to.update_room(&copy, update).await?;
         }
         if let Some(carried) = details.map(RoomDetails::carried).filter(|carried| *carried != CarriedDetails::default())
-            && let Some(registry) = self.to.writable().await?
+            && let Some(registry) = self.to.internal()
         {
             registry.carry_details(&copy, carried).await?;
         }

@@ -13,7 +13,7 @@ use crate::{
     adapter::{AdapterResult, EventFilter, EventItem},
     manager::StartedMatch,
     matchmaking::wire::{BATCH, Batch, HEARTBEAT, Order, Reply, Update, in_messages, reply_kind},
-    model::{EventPayload, RoomId, SeatId, encoding::last_release::QUEUE_VERSION},
+    model::{EventPayload, RoomId, SeatId},
     util::{log_limit::log_limited, task::spawn},
 };
 
@@ -151,8 +151,7 @@ impl Link {
         let queue = &self.client.queue;
         for updates in in_messages(updates) {
             let server_id = queue.manager.options().server_id.clone();
-            let batch =
-                Batch { server_id, version: QUEUE_VERSION, session: session.id, serial: session.batches, updates };
+            let batch = Batch { server_id, session: session.id, serial: session.batches, updates };
             session.batches += 1;
             let text = serde_json::to_string(&batch).unwrap_or_default();
             queue.manager.send_internal(&queue.room_id, BATCH, text.into()).await?;

@@ -18,7 +18,7 @@ use crate::{
         resume::ResumeKey,
         wire::{Batch, HEARTBEAT, Order, PlayerTicket, Refusal, Reply, Status, TicketId, Update, member_key},
     },
-    model::{PlayerId, RoomId, RoomRegistration, ServerId, encoding::last_release::QUEUE_VERSION},
+    model::{PlayerId, RoomId, RoomRegistration, ServerId},
     room::JoinError,
     util::test_mode,
 };
@@ -86,7 +86,7 @@ impl State {
             self.sessions.order(&gateway, Order::PartyWaits(id, members));
         }
         let expected_ms = self.expected_wait.map(millis);
-        let status = Status { version: QUEUE_VERSION, key: self.key, players: self.players(), expected_ms };
+        let status = Status { key: self.key, players: self.players(), expected_ms };
         self.sessions.take_replies(&status)
     }
 

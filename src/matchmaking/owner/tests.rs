@@ -34,8 +34,7 @@ impl Rig {
 
     fn send(&mut self, server: &'static str, updates: Vec<Update>) {
         let serial = *self.serials.entry(server).and_modify(|serial| *serial += 1).or_default();
-        self.state
-            .on_batch(Batch { server_id: server.parse().unwrap(), version: 1, session: 1, serial, updates }, self.now);
+        self.state.on_batch(Batch { server_id: server.parse().unwrap(), session: 1, serial, updates }, self.now);
     }
 
     /// Advances time, with heartbeats from all live servers, and returns each [`Order`] that the owner sends.

@@ -22,7 +22,6 @@
 
 pub(crate) mod address_hash;
 pub(super) mod kind;
-pub(crate) mod last_release;
 pub(crate) mod match_seat;
 pub(crate) mod server_keys;
 pub(crate) mod sleep;

@@ -70,13 +70,6 @@ impl Call {
         self.key.is_some()
     }
 
-    pub(super) async fn ignore_unsupported_key(&mut self) -> Result<(), Reply> {
-        if self.has_key() && self.state.manager.key_registry().await?.is_none() {
-            self.key = None;
-        }
-        Ok(())
-    }
-
     /// Returns the plan and the seed of the key's first attempt. If the call has finished, its reply is the error.
     pub(super) async fn begin<P: Serialize + DeserializeOwned>(&self, plan: P) -> Result<(P, Seed), Reply> {
         let Some(key) = &self.key else { return Ok((plan, self.seed.clone())) };

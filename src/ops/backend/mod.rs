@@ -74,8 +74,6 @@ pub(super) async fn reserve(mut call: Call) -> Reply {
         let is_unknown =
             |field: &String| not_in_request.iter().any(|other| Some(other.as_str()) == field.split('.').next());
         log_ignored("reserve", &call.ignored_by::<Destination>().into_iter().filter(is_unknown).collect::<Vec<_>>());
-        // Earlier releases ignore the key, so an update must not begin to refuse it.
-        call.ignore_unsupported_key().await?;
         let manager = &call.state.manager;
         let preferences = preferences.unwrap_or_default();
         // Some encoders write an unset string as an empty one.

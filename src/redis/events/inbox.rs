@@ -92,8 +92,7 @@ impl Inbox {
             return self.request_claims();
         }
         let json: Value = serde_json::from_slice(payload).unwrap_or_default();
-        // The events of 0.1.11 name no database.
-        if json[DATABASE].as_str().is_some_and(|database| database != self.database) {
+        if json.is_object() && json[DATABASE] != self.database.as_str() {
             return;
         }
         let Ok(mut event) = DistributedEvent::from_json(&json) else {

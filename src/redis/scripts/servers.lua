@@ -10,7 +10,7 @@
 --              string  the shard count; only `shard_count.lua` and servers that know a higher one change it
 --   settled_shards
 --              string  an earlier shard count, while named rooms may still be placed by it
---   called     string  the time of the last call, then CALLED_MARK
+--   called     string  the time of the last call
 --   late       zset    servers by the time of their last heartbeat that came late
 --   reports:ID@EPOCH
 --              zset    the witnesses of the end of that server's process, by the time when they asked it for a heartbeat
@@ -118,13 +118,10 @@ local function forget(server_id)
   end
 end
 
--- This mark and the field `follows_shards` are only for servers of 0.1.11: see `model/encoding/last_release.rs`.
-local CALLED_MARK = '.0'
-
 -- Records this call, and returns the time of the one before.
 local function note_call()
   local called = redis.call('GET', base .. 'called')
-  redis.call('SET', base .. 'called', text(now) .. CALLED_MARK)
+  redis.call('SET', base .. 'called', text(now))
   return called and tonumber(called) or now
 end
 
@@ -234,7 +231,6 @@ local function register()
   shard_counts()
   local changes = call.row
   changes.epoch, changes.status, changes.by, changes.seen = text(stamp()), 'online', call.by, text(now)
-  changes.follows_shards = changes.epoch
   write_record(id, record, changes)
   redis.call('ZADD', base .. 'all', 0, id)
   redis.call('ZREM', base .. 'offline', id)

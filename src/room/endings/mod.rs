@@ -171,7 +171,7 @@ impl Endings {
     }
 
     async fn store(&self, adapter: &dyn DistributedAdapter, room_id: &RoomId, kept_ms: u64) -> AdapterResult<()> {
-        let Some(registry) = retry_for(STORE_MAX, || adapter.writable()).await? else { return Ok(()) };
+        let Some(registry) = adapter.internal() else { return Ok(()) };
         let write = |with_views| async move {
             for records in records::write(self, with_views).ok_or(Rejection::StoreFull)? {
                 let new = NewEndings { room_id: room_id.clone(), records, kept_ms };
@@ -201,7 +201,7 @@ pub(in crate::room) async fn mark(adapter: &dyn DistributedAdapter, room_id: &Ro
     let records = vec![(ENDING_MARK.to_owned(), bytes::Bytes::new())];
     let write = async {
         let new = NewEndings { room_id: room_id.clone(), records, kept_ms: ENDING_MARK_MS };
-        adapter.writable().await.ok()??.store_endings(new).await.ok()
+        adapter.internal()?.store_endings(new).await.ok()
     };
     // Without it, only a player who returns within a second finds nothing.
     let _ = timeout(PROOF_MAX, write).await;
@@ -211,7 +211,7 @@ impl Ending {
     /// Looks for the ending of a session that is over.
     pub(crate) async fn find(adapter: &dyn DistributedAdapter, session_token: &str) -> AdapterResult<Option<Self>> {
         let Some((room_id, token)) = SessionToken::parse(session_token) else { return Ok(None) };
-        let Some(registry) = adapter.writable().await? else { return Ok(None) };
+        let Some(registry) = adapter.internal() else { return Ok(None) };
         let name = records::name(token.seat_id(), token.hash());
         let deadline = Instant::now() + WAIT_MAX;
         loop {

@@ -8,7 +8,6 @@
 
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -50,10 +49,8 @@ pub(crate) enum Response {
 
 /// Refuses a request that would not get its idempotency key, while its sender can still undo it.
 pub(super) fn check_deliverable(service: &str, adapter: &dyn DistributedAdapter) -> Result<(), RequestError> {
-    // A hook cannot wait. If even a local read has to, the delivery waits for the keys instead.
-    if service == TO_ROOMS && matches!(adapter.writable().now_or_never(), Some(Ok(None))) {
-        let cause = "`room.request` to a room needs the memory, Raft or Redis backend, or a `RegistryBackend` with \
-                     data format 10";
+    if service == TO_ROOMS && adapter.internal().is_none() {
+        let cause = "`room.request` to a room needs the memory, Raft or Redis backend, or a `RegistryBackend`";
         return Err(RequestError::NotHandled(cause.to_owned()));
     }
     Ok(())

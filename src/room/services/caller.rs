@@ -26,8 +26,6 @@ use crate::{
 const IDLE_WAIT: Duration = Duration::from_secs(10);
 /// The pauses after which a waiting room adds its call again, in case the answer was lost.
 const REPEAT: Backoff = Backoff { first: Duration::from_secs(10), max: Duration::from_mins(1) };
-/// How often a call that waits in memory checks whether an update has brought the backlog.
-const BACKLOG_POLL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Caller {
@@ -71,7 +69,7 @@ impl Caller {
     }
 
     async fn add(&self, calls: &[Arc<PendingCall>]) -> AdapterResult<()> {
-        if let Some(backlog) = self.adapter.writable().await? {
+        if let Some(backlog) = self.adapter.internal() {
             backlog.add_calls(self.expect_answers(calls)).await?;
             self.note_stored(calls);
         }
@@ -87,7 +85,7 @@ impl Caller {
     ) -> AdapterResult<()> {
         let unstored: Vec<_> = calls.iter().filter(|pending| !pending.is_stored()).cloned().collect();
         if !unstored.is_empty()
-            && let Some(backlog) = self.adapter.writable().await?
+            && let Some(backlog) = self.adapter.internal()
         {
             backlog.end_room(room, reason, self.expect_answers(&unstored)).await?;
             self.note_stored(&unstored);
@@ -206,16 +204,7 @@ impl Caller {
                     return outcome;
                 }
             }
-            let _ = tokio::time::timeout(retry_pause(attempt), self.wait_for_backlog()).await;
-        }
-    }
-
-    async fn wait_for_backlog(&self) {
-        loop {
-            sleep(BACKLOG_POLL).await;
-            if let Ok(Some(_)) = self.adapter.writable().await {
-                return;
-            }
+            sleep(retry_pause(attempt)).await;
         }
     }
 

@@ -79,7 +79,7 @@ impl Claim {
     }
 
     async fn update(&self, change: CallChange) -> AdapterResult<()> {
-        let Some(backlog) = self.caller.adapter.writable().await? else { return Ok(()) };
+        let Some(backlog) = self.caller.adapter.internal() else { return Ok(()) };
         backlog.update_calls(&self.service.name, vec![self.stored.update(change)]).await
     }
 }

@@ -53,7 +53,7 @@ impl Caller {
 
     /// A server without such a service ends the reports. Any server that still has one resumes them.
     pub(crate) async fn declare_end_service(self: Arc<Self>) {
-        if let Ok(Some(backlog)) = self.adapter.writable().await
+        if let Some(backlog) = self.adapter.internal()
             && let Err(error) = backlog.report_room_ends(self.end_service.get()).await
         {
             tracing::warn!(%error, "the registry was not told whether to report the ends of rooms");
@@ -95,7 +95,7 @@ impl Worker {
     }
 
     async fn finish(&mut self) {
-        let is_kept = !matches!(self.caller.adapter.writable().await, Ok(Some(backlog)) if !backlog.outlives_process());
+        let is_kept = self.caller.adapter.internal().is_none_or(crate::adapter::InternalRegistry::outlives_process);
         // A call that is given up is due again at once.
         while !self.caller.given_up.is_cancelled()
             && self.claim().await.unwrap_or(false)
@@ -130,7 +130,7 @@ impl Worker {
         if places.all == 0 {
             return Ok(true);
         }
-        let Some(backlog) = self.caller.adapter.writable().await? else { return Ok(false) };
+        let Some(backlog) = self.caller.adapter.internal() else { return Ok(false) };
         let calls = backlog.claim_calls(&self.service.name, places).await?;
         let is_full = calls.len() == places.all as usize;
         for stored in calls {
@@ -146,7 +146,7 @@ impl Worker {
 
     /// Publishes the state of the backlog. Returns whether a call is due.
     async fn survey(&mut self) -> AdapterResult<bool> {
-        let Some(backlog) = self.caller.adapter.writable().await? else {
+        let Some(backlog) = self.caller.adapter.internal() else {
             self.report_failures(false);
             return Ok(false);
         };

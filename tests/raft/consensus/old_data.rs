@@ -44,7 +44,7 @@ async fn first_format_opens_whole_with_a_dead_member() {
     alive[0].register_server(server).await.unwrap();
     cluster.nodes = alive.iter().filter_map(raft_node).collect();
     for (at, adapter) in alive.iter().enumerate() {
-        assert_eq!(format_of(adapter).await, Format::Ninth, "the dead member may be of the last release");
+        assert_eq!(format_of(adapter).await, Format::Tenth, "the dead member may be of the last release");
         cluster.assert_saved(at).await;
     }
 
@@ -90,6 +90,6 @@ async fn room_that_failed_before_format_eight_is_retried() {
 
 #[tokio::test]
 async fn format_below_that_of_the_last_release_is_refused() {
-    let refused = adapter_at(&places(1)[0]).with_format_max(Format::Eighth).connect().await;
-    assert!(matches!(&refused, Err(AdapterError::Startup(text)) if text.contains("Format::Ninth")), "{refused:?}");
+    let refused = adapter_at(&places(1)[0]).with_format_max(Format::Ninth).connect().await;
+    assert!(matches!(&refused, Err(AdapterError::Startup(text)) if text.contains("Format::Tenth")), "{refused:?}");
 }

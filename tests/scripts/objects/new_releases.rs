@@ -5,7 +5,7 @@ use test_support::releases::Release;
 
 use super::{NAMED, join, lasting_node, script};
 use crate::{
-    fixture::{logged, nodes, operate},
+    fixture::{logged, nodes},
     releases::update,
 };
 
@@ -136,7 +136,7 @@ async fn a_release_that_lacks_a_name_parks_the_room_until_one_has_it() {
 
 #[tokio::test]
 #[ignore = "needs the program of the last release"]
-async fn the_last_release_drops_notes_and_parks_a_room_that_needs_them() {
+async fn objects_outlast_a_rollback_to_the_last_release() {
     let game = script("", "");
     let mut cluster = nodes(1, &game, NAMED, &["--bootstrap-expect", "1"]);
     cluster.nodes[0].set_variable("ROOMRAFT_FORMAT_MAX", Release::Last.format());
@@ -148,12 +148,6 @@ async fn the_last_release_drops_notes_and_parks_a_room_that_needs_them() {
 
     cluster.nodes[0].program = Some(Release::Last.program());
     update(&mut cluster, 0, &game, NAMED, 0).await;
-    assert_eq!(plain.run("state.best = null; state.target.lives").await, 3);
-    logged(cluster.any(), "cannot read it: update this server").await;
-
-    cluster.nodes[0].program = None;
-    update(&mut cluster, 0, &game, NAMED, 0).await;
-    operate(&cluster, &["retry", "--all"]);
-    assert_eq!(plain.run("state.best === null").await, true);
+    assert_eq!(plain.run("state.best === Infinity && state.target === state.hero").await, true);
     assert_eq!(join(&cluster, "map").await.run("state.heroes.get(7)").await, 1);
 }

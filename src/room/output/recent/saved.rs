@@ -70,13 +70,11 @@ impl SavedLog<'_> {
         }
         let oldest_dropped = dropped.as_ref().map(|dropped| dropped.earlier.as_ref().unwrap_or(&dropped.last));
         let oldest = oldest_dropped.or(messages.first().map(|message| message.id));
-        // A room may move to a server of 0.1.11, which needs every seat with its own `dropped`.
-        let has_all_seats = self.is_last && self.lists_types;
         let seats = kept.seats.iter().filter_map(|(id, seat)| {
             let of_broadcasts = dropped.as_ref().and_then(|dropped| dropped.last_for(id, seat));
             let own = later(left_out.get(id).copied().filter(|own| own.n > seat.joined), seat.dropped.as_ref());
-            let last = later(own, of_broadcasts).filter(|last| has_all_seats || Some(*last) != of_broadcasts);
-            let is_needed = has_all_seats || last.is_some() || oldest.is_some_and(|oldest| seat.joined >= oldest.n);
+            let last = later(own, of_broadcasts).filter(|last| Some(*last) != of_broadcasts);
+            let is_needed = last.is_some() || oldest.is_some_and(|oldest| seat.joined >= oldest.n);
             is_needed.then(|| (id, Seat { joined: seat.joined, dropped: last.cloned(), ..Seat::default() }))
         });
         let seats = seats.collect();

@@ -16,8 +16,6 @@ export const BINARY = Symbol("binary")
 /** The handshake is tracked like a request with this id. */
 const HANDSHAKE = 0
 const CLOSE_TOO_LARGE = 1009
-/** A server of 0.1.11 adds this to a refusal. It is not the page's mistake. */
-const UNKNOWN_CAPABILITY = /; unknown fields: ((counts|lastSend|playerData|remembers)(, |$))+$/
 
 /** One WebSocket and its pending requests. It closes once, whatever the reason. */
 export class Link {
@@ -184,7 +182,7 @@ export class Link {
     this.#confirm(request.sentCount)
     this.hasLeft ||= kind === PACKET.response && request.name === "LeaveRoom"
     if (kind === PACKET.response) request.resolve(data)
-    else request.reject(failure(data, message?.replace(UNKNOWN_CAPABILITY, ""), detail?.reason))
+    else request.reject(failure(data, message, detail?.reason))
   }
 
   /** @param {string | symbol} name @param {any} data */

@@ -186,9 +186,8 @@ func test_a_misspelt_option_is_named() -> void:
 	expect(_network.warnings, ['the server does not know the option "has_spcae"'])
 
 
-func test_it_asks_for_list_shifts_and_older_servers_cause_no_warning() -> void:
+func test_it_asks_for_list_shifts() -> void:
 	var seat := {"roomId": "room", "playerId": "ada", "sessionToken": "shifts"}
-	seat["unknownFields"] = ["counts"]
 	_network.servers.a = {
 		"rules": [{"on": {"data": {"listShifts": true}}, "send": [[1, "<id>", seat]]}]
 	}

@@ -4,8 +4,7 @@ namespace Roomraft.Internal
     using System.Collections.Generic;
     using System.Linq;
     using System.Text;
-    using System.Text.RegularExpressions;
-    using System.Threading.Tasks;
+        using System.Threading.Tasks;
 
     /// <summary>A message from the server: a name and its data, or bytes.</summary>
     sealed class Incoming
@@ -23,8 +22,6 @@ namespace Roomraft.Internal
         /// <summary>The handshake is tracked like a request with this id.</summary>
         const int HandshakeId = 0;
         const int CloseTooLarge = 1009;
-        /// <summary>A server of 0.1.11 adds this to a refusal. It is not the game's mistake.</summary>
-        const string UnknownCapabilities = "; unknown fields: ((counts|lastSend|playerData|remembers)(, |$))+$";
 
         public readonly string Url;
         public readonly Task Opened;
@@ -253,7 +250,7 @@ namespace Roomraft.Internal
                 request.Response.Resolve(packet[2]);
                 return;
             }
-            var message = Regex.Replace(packet[3].StringOrNull ?? "", UnknownCapabilities, "");
+            var message = packet[3].StringOrNull ?? "";
             request.Response.Reject(new RoomraftException(packet[2].StringOrNull, message, packet[4]["reason"].StringOrNull));
         }
 

@@ -28,8 +28,6 @@ const CLOSE_BY_GODOT := "1009 Message too big"
 const CLOSE_TAKEN_OVER := "1000 closed"
 const TICK_MS := 1_000.0
 const DEFAULT_PACKET_RATE := 200
-# A server of 0.1.11 lists these as unknown. That is not the game's mistake.
-const ADDED_FIELDS := ["counts", "lastSend", "playerData", "remembers"]
 
 var url: String
 var heartbeat := _Heartbeat.new()
@@ -202,14 +200,9 @@ func _dispatch(packet: Variant, on_message: Callable) -> void:
 		[RESPONSE, var id, var output, ..]:
 			_answer(id, output, null)
 		[FAILURE, var id, var code, var message, {"reason": var reason, ..}, ..]:
-			_answer(id, null, RoomraftError.new(code, _refusal_text(message), reason))
+			_answer(id, null, RoomraftError.new(code, str(message), reason))
 		[FAILURE, var id, var code, var message, ..]:
-			_answer(id, null, RoomraftError.new(code, _refusal_text(message)))
-
-
-func _refusal_text(message: Variant) -> String:
-	var pattern := "; unknown fields: ((%s)(, |$))+$" % "|".join(ADDED_FIELDS)
-	return RegEx.create_from_string(pattern).sub(str(message), "")
+			_answer(id, null, RoomraftError.new(code, str(message)))
 
 
 # Returns whether the message is about the connection itself.

@@ -319,7 +319,4 @@ func _is_refusal(cause: RoomraftError) -> bool:
 
 func _warn_of_typos(response: Dictionary) -> void:
 	for field: String in response.get("unknownFields", []):
-		if field not in _Link.ADDED_FIELDS:
-			_context.platform.warn(
-				'the server does not know the option "%s"' % field.to_snake_case()
-			)
+		_context.platform.warn('the server does not know the option "%s"' % field.to_snake_case())
