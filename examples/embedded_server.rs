@@ -23,7 +23,7 @@ fn adapter(config: Config, security: ClusterSecurity) -> Result<Arc<dyn Distribu
     if let Some(url) = config.redis_url {
         let mut redis = RedisOptions::new([url]);
         // Suits matches. If Redis loses data in a longer outage, running rooms may be kept only as files. For lasting
-        // rooms, keep the default of 30 s and set `appendonly yes`.
+        // rooms, keep the default of 30 s and give Redis an append-only file.
         redis.server_ttl = Duration::from_secs(2);
         return Ok(Arc::new(RedisAdapter::with_data_dir(redis, "data")?));
     }

@@ -25,7 +25,8 @@ pub(in crate::redis) const APPEND_ONLY: Setting = Setting {
     field: "aof_enabled:",
     risky: "0",
     problem: "rooms sleep on a Redis without an append-only file, so its crash loses their changes since \
-              its last dump: set appendonly yes, or accept that with --redis-accept-no-aof",
+              its last dump: run CONFIG SET appendonly yes on the running Redis, and only then add that to its \
+              configuration. Or accept the risk with --redis-accept-no-aof",
 };
 
 impl Setting {
