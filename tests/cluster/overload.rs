@@ -348,14 +348,19 @@ async fn restarted_node_stops_at_its_memory_limit_and_its_other_rooms_lose_nothi
         guests.push(Guest::join(&cluster.nodes[1], "map").await);
     }
     let text = "x".repeat(10_000);
-    for guest in &guests {
-        guest.client.request::<u32>("score", json!(text)).await.expect("a point");
+    // The sum cannot tell whether the latest copy is missing. It is measured once a second, so the last room scores right
+    // after one measurement, and has its copy by the next.
+    let mut copied = 0;
+    for group in guests.chunks(MAP_ROOMS - 1) {
+        for guest in group {
+            guest.client.request::<u32>("score", json!(text)).await.expect("a point");
+        }
+        copied = until("the copies", async || {
+            let bytes = standby_bytes(&cluster.nodes[1]).await? + standby_bytes(&cluster.nodes[2]).await?;
+            if bytes >= copied + group.len() * text.len() { Ok(bytes) } else { Err(bytes.to_string()) }
+        })
+        .await;
     }
-    until("the copies", async || {
-        let bytes = standby_bytes(&cluster.nodes[1]).await? + standby_bytes(&cluster.nodes[2]).await?;
-        if bytes > MAP_ROOMS * text.len() { Ok(()) } else { Err(bytes.to_string()) }
-    })
-    .await;
 
     let limit = 250 * MIB;
     cluster.nodes[0].kill();
