@@ -23,7 +23,7 @@ pub(super) const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
 pub(super) const HELLO_BYTES_MAX: usize = 4096;
 
 /// The newest format of commands and records that this program reads. The registry defines the formats.
-pub(crate) const FORMAT_MAX: u32 = 10;
+pub(crate) const FORMAT_MAX: u32 = 11;
 /// The format that every peer must read, whatever its cluster has used so far.
 pub(crate) const FORMAT_MIN: u32 = 10;
 

@@ -160,6 +160,11 @@ pub(super) fn endings_base(prefix: &str, room_id: &RoomId) -> String {
     format!("{prefix}{{endings:{room_id}}}:")
 }
 
+/// The prefix of the keys that count all endings.
+pub(super) fn ending_space_base(prefix: &str) -> String {
+    format!("{prefix}{{endings}}:")
+}
+
 /// Returns the key prefix for a room id that a server chose.
 pub(super) fn name_base(prefix: &str, room_id: &RoomId) -> String {
     format!("{prefix}{{name:{room_id}}}:")

@@ -174,6 +174,6 @@ pub enum Operation {
         reason: String,
     },
     /// A change whose content is private to this crate, such as a request to a service. A backend orders and applies it
-    /// like any other. Another crate's backend gets none before [`Format::Tenth`].
+    /// like any other.
     Internal(InternalOperation),
 }

@@ -1,5 +1,4 @@
-//! The last packets of players who have missed the end of their seat. `endings.lua` has the same rules, without the
-//! size limit.
+//! The last packets of players who have missed the end of their seat. `ending_space.lua` has the same limits.
 //!
 //! The registry does not read these records. A room's server stores them shortly after the end, so the removal of a
 //! room with seats leaves a *mark*, which tells a gateway that they may still come.
@@ -22,9 +21,39 @@ pub(crate) const ENDING_MARK: &str = "";
 /// How long a mark is kept. It must outlast an election, or a failover of Redis.
 pub(crate) const ENDING_MARK_MS: u64 = 10_000;
 /// Size limit of all records, unless the quota leaves less.
-const BYTES_MAX: u64 = 64 * 1024 * 1024;
+pub(crate) const ENDINGS_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// Size limit of one room's records.
+pub(crate) const ROOM_ENDINGS_BYTES_MAX: u64 = ENDINGS_BYTES_MAX / 4;
 /// What each record counts for, besides its bytes.
-const RECORD_BYTES: u64 = 256;
+pub(crate) const ENDING_RECORD_BYTES: u64 = 256;
+/// How many records one write displaces for each of those two limits, at most.
+pub(crate) const ENDINGS_DISPLACED_MAX: u64 = 500;
+
+/// How much of an ending a record has, by the end of its name. Beyond a limit, the oldest of the lowest rank goes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum EndingRank {
+    Whole,
+    /// Without the messages.
+    State,
+    /// Without the views either.
+    Reason,
+}
+
+impl EndingRank {
+    pub(crate) const ALL: [Self; 3] = [Self::Whole, Self::State, Self::Reason];
+
+    pub(crate) fn of(name: &str) -> Self {
+        Self::ALL.into_iter().rfind(|rank| name.ends_with(rank.suffix())).unwrap_or(Self::Whole)
+    }
+
+    pub(crate) fn suffix(self) -> &'static str {
+        match self {
+            Self::Whole => "",
+            Self::State => ".state",
+            Self::Reason => ".reason",
+        }
+    }
+}
 
 /// Records of one room, for one write.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,21 +75,42 @@ pub(super) struct EndingRecord {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Endings {
     pub(super) records: OrdMap<Arc<str>, EndingRecord>,
-    bytes: u64,
+    all: Space,
+    rooms: OrdMap<Arc<str>, Space>,
     /// The deadlines of marks. Unlike the registry's other deadlines, they cause no command when they pass.
     marks: OrdSet<(u64, Arc<str>)>,
     /// The keys that the last command has changed.
     pub(super) changed: OrdSet<Arc<str>>,
 }
 
+/// The records that share a limit.
+#[derive(Debug, Clone, Default)]
+struct Space {
+    bytes: u64,
+    /// Their ranks, deadlines and keys.
+    order: OrdSet<(EndingRank, u64, Arc<str>)>,
+}
+
+impl Space {
+    fn add(&mut self, key: &Arc<str>, record: &EndingRecord) {
+        self.bytes += counted_bytes(&record.bytes);
+        self.order.insert((EndingRank::of(key), record.deadline_ms, Arc::clone(key)));
+    }
+
+    fn remove(&mut self, key: &Arc<str>, record: &EndingRecord) {
+        self.bytes -= counted_bytes(&record.bytes);
+        self.order.remove(&(EndingRank::of(key), record.deadline_ms, Arc::clone(key)));
+    }
+}
+
 impl Registry {
-    /// Stores all of the records, or none.
     pub(super) fn store_endings(&mut self, effects: &Effects, new: &NewEndings) -> Outcome {
         if self.format < Format::Tenth {
             return Err(Rejection::Invalid("this needs data format 10".to_owned()).into());
         }
         let growth: u64 = new.records.iter().map(|(_, bytes)| counted_bytes(bytes)).sum();
-        if self.endings.bytes + growth > self.table_bytes_max().min(BYTES_MAX) {
+        let bytes_max = self.table_bytes_max().min(ENDINGS_BYTES_MAX);
+        if self.format == Format::Tenth && self.endings.all.bytes + growth > bytes_max {
             return Err(Rejection::StoreFull.into());
         }
         let deadline_ms = effects.now_ms.saturating_add(new.kept_ms);
@@ -69,7 +119,30 @@ impl Registry {
             let bytes = Bytes::copy_from_slice(bytes);
             self.swap_ending(&key(&new.room_id, name), Some(EndingRecord { bytes, deadline_ms }));
         }
+        if self.format >= Format::Eleventh {
+            let room_fits = self.displace_endings(Some(&new.room_id), ROOM_ENDINGS_BYTES_MAX);
+            if !(self.displace_endings(None, bytes_max) && room_fits) {
+                for (name, _) in &new.records {
+                    if name != ENDING_MARK && EndingRank::of(name) < EndingRank::Reason {
+                        self.swap_ending(&key(&new.room_id, name), None);
+                    }
+                }
+            }
+        }
         Ok(Reply::Done)
+    }
+
+    /// Drops records of one room, or of any. Returns whether the rest is within the limit.
+    fn displace_endings(&mut self, room_id: Option<&RoomId>, bytes_max: u64) -> bool {
+        let next = |Endings { all, rooms, .. }: &Endings| {
+            let space = room_id.map_or(Some(all), |room_id| rooms.get(room_id.as_str()))?;
+            space.order.get_min().filter(|_| space.bytes > bytes_max).map(|(_, _, key)| Arc::clone(key))
+        };
+        for _ in 0..ENDINGS_DISPLACED_MAX {
+            let Some(key) = next(&self.endings) else { return true };
+            self.swap_ending(&key, None);
+        }
+        next(&self.endings).is_none()
     }
 
     pub(super) fn mark_ending(&mut self, effects: &Effects, room_id: &RoomId) {
@@ -90,19 +163,26 @@ impl Registry {
     }
 
     pub(super) fn swap_ending(&mut self, key: &Arc<str>, record: Option<EndingRecord>) {
+        let room_id = key.split('\0').nth(1).unwrap_or_default();
+        let mut of_room = self.endings.rooms.remove(room_id).unwrap_or_default();
         if let Some(old) = self.endings.records.remove(key) {
-            self.endings.bytes -= counted_bytes(&old.bytes);
+            self.endings.all.remove(key, &old);
+            of_room.remove(key, &old);
             self.endings.marks.remove(&(old.deadline_ms, Arc::clone(key)));
             self.deadlines.remove(&(old.deadline_ms, Due::Ending(Arc::clone(key))));
         }
         if let Some(record) = record {
-            self.endings.bytes += counted_bytes(&record.bytes);
             if record.bytes.is_empty() {
                 self.endings.marks.insert((record.deadline_ms, Arc::clone(key)));
             } else {
+                self.endings.all.add(key, &record);
+                of_room.add(key, &record);
                 self.deadlines.insert((record.deadline_ms, Due::Ending(Arc::clone(key))));
             }
             self.endings.records.insert(Arc::clone(key), record);
+        }
+        if of_room.bytes > 0 {
+            self.endings.rooms.insert(room_id.into(), of_room);
         }
         self.endings.changed.insert(Arc::clone(key));
     }
@@ -114,7 +194,7 @@ impl Registry {
 }
 
 fn counted_bytes(bytes: &Bytes) -> u64 {
-    if bytes.is_empty() { 0 } else { RECORD_BYTES + bytes.len() as u64 }
+    if bytes.is_empty() { 0 } else { ENDING_RECORD_BYTES + bytes.len() as u64 }
 }
 
 /// No id has a zero byte, so this is the key of no other room, no call and no idempotency key.

@@ -19,6 +19,7 @@
 //! | [`Eighth`](Format::Eighth) | Rooms have a private record, and the log may contain internal operations. The rooms of a lost server go on probation, and failed rooms are retried. Rooms take the settings and the expiry of the running game. A seat's grace period starts when its room runs again. The store has a quota, and a backlog of requests to services. |
 //! | [`Ninth`](Format::Ninth) | Only reported deaths count against a room on probation. A graceful stop uses up no restore attempt, and every parked room is retried. A sleeping room does not expire while its timer is due. |
 //! | [`Tenth`](Format::Tenth) | The registry keeps the last packets of players who have missed their room's end or their kick. A parked room expires only if its server has asked for that. |
+//! | [`Eleventh`](Format::Eleventh) | New endings displace old ones, and each room's have a limit. |
 
 use serde::{Deserialize, Serialize};
 
@@ -47,11 +48,13 @@ pub enum Format {
     Ninth,
     /// The registry keeps the last packets of players who have missed the end of their seat.
     Tenth,
+    /// New endings displace old ones.
+    Eleventh,
 }
 
 impl Format {
     /// The newest format that this program reads and writes.
-    pub const NEWEST: Self = Self::Tenth;
+    pub const NEWEST: Self = Self::Eleventh;
 
     /// The oldest format that servers work with: that of the last release. Older data is read, and then raised to it.
     pub(crate) const OLDEST_IN_USE: Self = Self::Tenth;
@@ -73,7 +76,8 @@ impl Format {
             7 => Self::Seventh,
             8 => Self::Eighth,
             9 => Self::Ninth,
-            10.. => Self::Tenth,
+            10 => Self::Tenth,
+            11.. => Self::Eleventh,
         }
     }
 

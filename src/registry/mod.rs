@@ -62,6 +62,8 @@ use std::sync::Arc;
 
 pub(crate) use backlog::{CALL_CLAIM_MS, CALL_PAGE};
 pub use command::{Command, CommandId, Operation};
+#[cfg(feature = "redis")]
+pub(crate) use endings::{ENDING_RECORD_BYTES, ENDINGS_BYTES_MAX, ENDINGS_DISPLACED_MAX, ROOM_ENDINGS_BYTES_MAX};
 pub(crate) use failures::{ATTEMPTS_MAX, REPAIRED_GRACE_MS, may_restore, may_try};
 pub use format::Format;
 pub use image::ImageError;
@@ -104,7 +106,7 @@ use crate::model::{PlayerId, RoomId, RoomType, SeatId, ServerId, Sleep};
 
 pub(crate) use self::{
     details::{CarriedDetails, Evidence, Probation, RetryBackoff, RoomDetails},
-    endings::{ENDING_MARK, ENDING_MARK_MS, NewEndings},
+    endings::{ENDING_MARK, ENDING_MARK_MS, EndingRank, NewEndings},
     expiry::UNCHOSEN_TTL_MS,
     idempotency::KeyEntry,
     import::RoomImport,

@@ -5,6 +5,7 @@
 
 mod backlog;
 mod calls;
+mod endings;
 mod full_cluster;
 mod memory;
 mod own_backend;

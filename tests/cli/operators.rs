@@ -31,7 +31,7 @@ async fn health_and_status_return_the_expected_fields() {
     assert_eq!(node.http("/readyz").await.expect("ready")["ready"], true);
     let status = node.status().await.expect("a status");
     let expected = json!({
-        "version": env!("CARGO_PKG_VERSION"), "data_format": 10, "adapter": "memory", "server_id": "s1",
+        "version": env!("CARGO_PKG_VERSION"), "data_format": 11, "adapter": "memory", "server_id": "s1",
         "cluster_id": null, "node_id": null, "role": "none", "term": 0, "leader": null, "quorum": true, "last_applied": 0,
         "members": [], "rooms": { "total": 1, "local": 1 }, "players": { "total": 1, "local": 1, "relayed": 0 },
     });

@@ -23,7 +23,7 @@ fn endings(world: &World) -> usize {
 
 #[test]
 fn endings_are_limited_apart_from_keys_and_expire() {
-    let mut world = World::default();
+    let mut world = World::with_format(Format::Tenth);
     set_quota(&mut world, 1_000_000);
     let before = quota_usage(&world.registry);
     assert_eq!(apply_internal(&mut world, store_ending(0, 1_000_000)), Reply::Done);

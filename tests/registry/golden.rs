@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The record bytes of each data format. Those before the ninth are only read.
-const GOLDEN: [(Format, &str); 10] = [
+const GOLDEN: [(Format, &str); 11] = [
     (Format::First, include_str!("golden.txt")),
     (Format::Second, include_str!("golden_second.txt")),
     (Format::Third, include_str!("golden_third.txt")),
@@ -29,6 +29,7 @@ const GOLDEN: [(Format, &str); 10] = [
     (Format::Eighth, include_str!("golden_eighth.txt")),
     (Format::Ninth, include_str!("golden_ninth.txt")),
     (Format::Tenth, include_str!("golden_tenth.txt")),
+    (Format::Eleventh, include_str!("golden_eleventh.txt")),
 ];
 
 /// A registry with one record of each kind.

@@ -34,6 +34,9 @@ const LIMITS: &[(&str, u64)] = &[
     ("CALL_CLAIM_MS", registry::CALL_CLAIM_MS),
     ("CLOCK_TOLERANCE_MS", clock::TOLERANCE_MS),
     ("COMBINED_MAX", registry::COMBINED_MAX as u64),
+    ("ENDINGS_BYTES_MAX", registry::ENDINGS_BYTES_MAX),
+    ("ENDINGS_DISPLACED_MAX", registry::ENDINGS_DISPLACED_MAX),
+    ("ROOM_ENDINGS_BYTES_MAX", registry::ROOM_ENDINGS_BYTES_MAX),
     ("ENDING_MARK_MS", registry::ENDING_MARK_MS),
     ("EXPIRY_BATCH", registry::EXPIRY_BATCH as u64),
     ("FAILED_CALL_KEPT_MS", registry::FAILED_CALL_KEPT_MS),
@@ -145,6 +148,7 @@ script!(SERVERS, even if full, "base", "servers");
 script!(BACKLOG, even if full, "base", "backlog");
 script!(CLOCK, even if full, "base", "clock");
 script!(ENDINGS, "base", "endings");
+script!(ENDING_SPACE, "base", "ending_space");
 script!(IDEMPOTENCY, "base", "idempotency");
 script!(NAMES, "base", "names");
 script!(MOVED_NAMES, even if full, "base", "names");
