@@ -626,9 +626,13 @@ var EARLY_MAX = 1e3, ANY_TYPE = "*", OWN = "$own", ERROR = "$error", Inbox = cla
       remove(), this.#awaitsHandler && (this.#early ??= []);
     };
   }
-  /** @param {string | symbol} type @param {any} data @param {boolean} [isOfGame] If so, `$missed` reports its loss. */
-  deliver(type, data, isOfGame) {
-    type === ERROR && !this.#handlers.get(type)?.size && warn(data?.message), this.#pass(type, data, isOfGame);
+  /**
+   * @param {string | symbol} type @param {any} data
+   * @param {boolean} [isOfGame] If so, `$missed` reports its loss.
+   * @param {boolean} [isLate]
+   */
+  deliver(type, data, isOfGame, isLate) {
+    type === ERROR && !this.#handlers.get(type)?.size && warn(data?.message), this.#pass(type, data, isOfGame, isLate);
   }
   /**
    * Reports a limit of the client the way the server reports its own: later, because the handler may call `send` again.
@@ -641,17 +645,17 @@ var EARLY_MAX = 1e3, ANY_TYPE = "*", OWN = "$own", ERROR = "$error", Inbox = cla
   get #awaitsHandler() {
     return this.#keepsMessages && Array.from(this.#handlers).every(([type, handlers]) => type === ERROR || !handlers.size);
   }
-  /** @param {string | symbol} type @param {any} data @param {boolean} [isOfGame] */
-  #pass(type, data, isOfGame) {
+  /** @param {string | symbol} type @param {any} data @param {boolean} [isOfGame] @param {boolean} [isLate] */
+  #pass(type, data, isOfGame, isLate) {
     let skipsWait = type === ERROR && this.#handlers.get(type)?.size && this.#awaitsHandler;
-    if (!this.#early || skipsWait) return this.#notify(type, data);
-    if (type === OWN && (this.#early = this.#early.filter(isMessage)), this.#early.push([type, data, isOfGame]) <= EARLY_MAX || this.#early.filter(isMessage).length <= EARLY_MAX) return;
+    if (!this.#early || skipsWait) return this.#notify(type, data, isLate ? [!0] : []);
+    if (type === OWN && (this.#early = this.#early.filter(isMessage)), this.#early.push([type, data, isOfGame, isLate]) <= EARLY_MAX || this.#early.filter(isMessage).length <= EARLY_MAX) return;
     let [[, , wasOfGame]] = this.#early.splice(this.#early.findIndex(isMessage), 1);
     wasOfGame && (this.#hasMissed = !0), this.#droppedCount++;
   }
-  /** @param {string | symbol} type @param {any} data */
-  #notify(type, data) {
-    type !== ANY_TYPE && notify(this.#handlers.get(type), data), typeof type == "string" && notify(this.#handlers.get(ANY_TYPE), data, type);
+  /** @param {string | symbol} type @param {any} data @param {true[]} lateness */
+  #notify(type, data, lateness) {
+    type !== ANY_TYPE && notify(this.#handlers.get(type), data, ...lateness), typeof type == "string" && notify(this.#handlers.get(ANY_TYPE), data, type, ...lateness);
   }
   #flush() {
     let early = this.#early;
@@ -883,12 +887,12 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
   /** @param {import("../src/reliable.js").Recent} recent */
   #takeRecent(recent) {
     this.#seen.catchUp(recent, !this.#token) && this.#takeMessage({ type: MISSED, data: {} });
-    for (let message of recent.messages ?? []) this.#takeMessage(message);
+    for (let message of recent.messages ?? []) this.#takeMessage({ ...message, late: message.type !== MISSED });
   }
   /** @param {import("../src/reliable.js").RoomMessage} message */
   #takeMessage(message) {
     let { type, data } = message;
-    this.#seen.add(message) && (type === "$state" ? (message.whole && (this.own = void 0), this.state = updated(this.state, message, { freezeState: !0 })) : type === "$response" ? this.#openRequests.delete(data.id) && this.#answers.set(`the answer to request ${data.id}`, data) : type === "$own" ? (this.own = updated(this.own, message, { freezeState: !0 }), this.#inbox.deliver(type, this.own)) : (type !== "$left" ? this.#heard.push([type, data]) : data.canReconnect ? this.#onSentAway() : this.#endSeat(data.reason), this.#inbox.deliver(type, data, message.run !== void 0)));
+    this.#seen.add(message) && (type === "$state" ? (message.whole && (this.own = void 0), this.state = updated(this.state, message, { freezeState: !0 })) : type === "$response" ? this.#openRequests.delete(data.id) && this.#answers.set(`the answer to request ${data.id}`, data) : type === "$own" ? (this.own = updated(this.own, message, { freezeState: !0 }), this.#inbox.deliver(type, this.own)) : (type !== "$left" ? this.#heard.push([type, data]) : data.canReconnect ? this.#onSentAway() : this.#endSeat(data.reason), this.#inbox.deliver(type, data, message.run !== void 0, message.late)));
   }
   #onSentAway() {
     this.status === "playing" && (this.status = "reconnecting", this.#mayBeLost = !0, this.#returns.add(this));

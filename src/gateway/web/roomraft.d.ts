@@ -243,7 +243,7 @@ export interface Room {
    * Calls `handler` for every message, after the handlers of its type. That includes types that begin with `$`, but not
    * binary messages or the answers to requests.
    */
-  onMessage<T = any>(type: "*", handler: (data: T, type: string) => void): () => void
+  onMessage<T = any>(type: "*", handler: (data: T, type: string, isLate?: true) => void): () => void
   /**
    * Calls `handler` for each message of this type. The latest 1,000 messages are kept while there is no handler.
    * See also {@link ClientOptions.keepMessages}.
@@ -251,10 +251,11 @@ export interface Room {
    * The type `$error`, with `{ message }`, reports a rejected message or an exceeded limit. Without a handler, it is logged
    * to the console.
    *
-   * Each message arrives once and in order, also across reconnects, or else the type `$missed` comes first.
+   * Each message arrives once and in order, also across reconnects, or else the type `$missed` comes first. `isLate` marks
+   * one that the room has sent while the player was away, so that a game can skip such effects as shots.
    * @returns A function that removes the handler.
    */
-  onMessage<T = any>(type: string | number, handler: (data: T) => void): () => void
+  onMessage<T = any>(type: string | number, handler: (data: T, isLate?: true) => void): () => void
 
   /** Like {@link onMessage}, for binary messages. */
   onBinary(handler: (data: ArrayBuffer) => void): () => void

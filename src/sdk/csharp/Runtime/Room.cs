@@ -186,8 +186,8 @@ namespace Roomraft
 
         /// <summary>
         /// Calls the handler with the data of each message of this type, or of every message for <c>"*"</c>;
-        /// <see cref="MessageReceived"/> also gives the type. Dispose of the result to stop that. Each message arrives once
-        /// and in order, also across reconnects, or else the type <c>"$missed"</c> comes first.
+        /// <see cref="MessageReceived"/> also gives the type, and whether it is late. Dispose of the result to stop that.
+        /// Each message arrives once and in order, also across reconnects, or else the type <c>"$missed"</c> comes first.
         /// </summary>
         public IDisposable OnMessage<T>(string type, Action<T> handler)
         {

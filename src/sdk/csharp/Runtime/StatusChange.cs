@@ -49,6 +49,7 @@ namespace Roomraft
         {
             Type = json["type"].StringOrNull ?? "";
             Data = json["data"];
+            IsLate = json["late"].IsTrue;
         }
 
         /// <summary>Its name.</summary>
@@ -56,6 +57,9 @@ namespace Roomraft
 
         /// <summary>Its content.</summary>
         public JsonValue Data { get; }
+
+        /// <summary>Whether the room has sent it while the player was away. A game can skip such effects as shots.</summary>
+        public bool IsLate { get; }
 
         internal static JsonValue ToJson(string type, JsonValue data) =>
             JsonValue.Object(new[] { "type", "data" }, new[] { JsonValue.Of(type), data });

@@ -2,7 +2,7 @@ import { notify, subscribe } from "./handlers.js"
 import { MISSED } from "./reliable.js"
 import { defer, warn } from "./runtime.js"
 
-/** @typedef {[type: string | symbol, data: any, isOfGame?: boolean]} Waiting */
+/** @typedef {[type: string | symbol, data: any, isOfGame?: boolean, isLate?: boolean]} Waiting */
 
 /** How many messages are kept until the first handler is added. */
 const EARLY_MAX = 1_000
@@ -44,10 +44,14 @@ export class Inbox {
     }
   }
 
-  /** @param {string | symbol} type @param {any} data @param {boolean} [isOfGame] If so, `$missed` reports its loss. */
-  deliver(type, data, isOfGame) {
+  /**
+   * @param {string | symbol} type @param {any} data
+   * @param {boolean} [isOfGame] If so, `$missed` reports its loss.
+   * @param {boolean} [isLate]
+   */
+  deliver(type, data, isOfGame, isLate) {
     if (type === ERROR && !this.#handlers.get(type)?.size) warn(data?.message)
-    this.#pass(type, data, isOfGame)
+    this.#pass(type, data, isOfGame, isLate)
   }
 
   /**
@@ -63,22 +67,22 @@ export class Inbox {
     return this.#keepsMessages && Array.from(this.#handlers).every(([type, handlers]) => type === ERROR || !handlers.size)
   }
 
-  /** @param {string | symbol} type @param {any} data @param {boolean} [isOfGame] */
-  #pass(type, data, isOfGame) {
+  /** @param {string | symbol} type @param {any} data @param {boolean} [isOfGame] @param {boolean} [isLate] */
+  #pass(type, data, isOfGame, isLate) {
     const skipsWait = type === ERROR && this.#handlers.get(type)?.size && this.#awaitsHandler
-    if (!this.#early || skipsWait) return this.#notify(type, data)
+    if (!this.#early || skipsWait) return this.#notify(type, data, isLate ? [true] : [])
     // Only the latest own state waits, and it takes no message's place.
     if (type === OWN) this.#early = this.#early.filter(isMessage)
-    if (this.#early.push([type, data, isOfGame]) <= EARLY_MAX || this.#early.filter(isMessage).length <= EARLY_MAX) return
+    if (this.#early.push([type, data, isOfGame, isLate]) <= EARLY_MAX || this.#early.filter(isMessage).length <= EARLY_MAX) return
     const [[, , wasOfGame]] = this.#early.splice(this.#early.findIndex(isMessage), 1)
     if (wasOfGame) this.#hasMissed = true
     this.#droppedCount++
   }
 
-  /** @param {string | symbol} type @param {any} data */
-  #notify(type, data) {
-    if (type !== ANY_TYPE) notify(this.#handlers.get(type), data)
-    if (typeof type === "string") notify(this.#handlers.get(ANY_TYPE), data, type)
+  /** @param {string | symbol} type @param {any} data @param {true[]} lateness */
+  #notify(type, data, lateness) {
+    if (type !== ANY_TYPE) notify(this.#handlers.get(type), data, ...lateness)
+    if (typeof type === "string") notify(this.#handlers.get(ANY_TYPE), data, type, ...lateness)
   }
 
   #flush() {

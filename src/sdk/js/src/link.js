@@ -28,7 +28,7 @@ export class Link {
   hasRejectedPacket = false
   /** Whether `LeaveRoom` has succeeded. */
   hasLeft = false
-  /** @type {((handled?: number) => void) | undefined} */
+  /** @type {((acknowledgement: import("./numbered_sends.js").Acknowledgement) => void) | undefined} */
   onEcho
   /** @type {string[]} Messages that the server may not have read yet. */
   unconfirmed = []
@@ -172,7 +172,7 @@ export class Link {
     const [kind, id, data, message, detail] = typeof packet === "string" ? JSON.parse(packet) : [PACKET.message, BINARY, packet]
     if (kind === PACKET.heartbeat) {
       this.#confirm(this.heartbeat.onReply(preciseNow(), id))
-      return this.onEcho?.(data)
+      return this.onEcho?.({ handled: data, uncertain: message })
     }
     this.heartbeat.onPacket()
     if (kind === PACKET.message) return this.#pass(id, data)

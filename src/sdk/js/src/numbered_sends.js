@@ -6,6 +6,8 @@ export const REPEATED_MAX = 600
 const KEPT_MAX = 4_000
 const KEPT_LENGTH_MAX = 8 * 1024 * 1024
 
+/** @typedef {{ handled?: number | null, uncertain?: [first: number, last: number] }} Acknowledgement */
+
 export class NumberedSends {
   #lastNumber = 0
   /** @type {{ number: number, packet: string }[]} */
@@ -29,35 +31,34 @@ export class NumberedSends {
   }
 
   /**
-   * Returns the packets that are given up.
-   * @param {number | undefined} handled @param {number} unreadCount The connection holds that many anyway.
+   * Returns the packets that are uncertain.
+   * @param {Acknowledgement} acknowledgement @param {number} unreadCount The connection holds that many anyway.
    */
-  onEcho(handled, unreadCount) {
-    this.#acknowledge(handled ?? 0)
+  acknowledge(acknowledgement, unreadCount) {
+    const uncertain = this.#forget(acknowledgement)
     let [count, length] = [0, 0]
     for (const { packet } of this.#kept.slice().reverse()) {
       length += packet.length
       if (count < unreadCount || (count < KEPT_MAX && length <= KEPT_LENGTH_MAX)) count++
     }
-    return this.giveUp(count)
+    return uncertain.concat(this.giveUp(count))
   }
 
   /**
-   * Returns the packets of which the room cannot say whether it has handled them.
-   * @param {number | null | undefined} handled From the response to a join or reconnect.
+   * Returns the packets that are uncertain.
+   * @param {Acknowledgement} response To a join or reconnect.
    */
-  onSeated(handled) {
-    if (typeof handled !== "number") return this.giveUp()
-    // Another client has used the seat, and perhaps the same numbers.
-    const uncertain = handled > this.#lastNumber ? this.giveUp() : []
-    this.#lastNumber = Math.max(this.#lastNumber, handled)
-    this.#acknowledge(handled)
-    return uncertain
+  onSeated(response) {
+    const { handled } = response
+    if (typeof handled === "number" && handled <= this.#lastNumber) return this.#forget(response)
+    // With a higher number, another client has used the seat, and perhaps the same numbers.
+    this.#lastNumber = handled ?? this.#lastNumber
+    return this.giveUp()
   }
 
-  /** @param {(packet: string) => boolean} transmit Returns whether it has sent the packet. */
+  /** @param {(packet: string, number: number) => boolean} transmit Returns whether it has sent the packet. */
   repeat(transmit) {
-    this.#kept = this.#kept.filter(({ packet }) => transmit(packet))
+    this.#kept = this.#kept.filter(({ packet, number }) => transmit(packet, number))
   }
 
   /** Forgets all but the newest `keptCount` packets, and returns them. */
@@ -65,8 +66,11 @@ export class NumberedSends {
     return this.#kept.splice(0, this.#kept.length - keptCount).map(({ packet }) => packet)
   }
 
-  /** @param {number} handled */
-  #acknowledge(handled) {
-    this.#kept = this.#kept.filter(({ number }) => number > handled)
+  /** @param {Acknowledgement} acknowledgement */
+  #forget({ handled, uncertain: [first, last] = [0, 0] }) {
+    const isUncertain = (/** @type {{ number: number }} */ { number }) => number >= first && number <= last
+    const uncertain = this.#kept.filter(isUncertain).map(({ packet }) => packet)
+    this.#kept = this.#kept.filter((kept) => kept.number > (handled ?? 0) && !isUncertain(kept))
+    return uncertain
   }
 }

@@ -5,6 +5,7 @@ import { utf8Length } from "./utf8.js"
 
 /** @typedef {import("roomraft").Message} Message */
 /** @typedef {import("./link.js").Link} Link */
+/** @typedef {import("./numbered_sends.js").Acknowledgement} Acknowledgement */
 
 export const REQUEST = "$request"
 /** The queue is sent at once, so it must fit into a burst of the server's rate limit. */
@@ -35,24 +36,32 @@ export class Outbox {
 
   /**
    * Sends what the room lacks. Returns the packets that are uncertain.
-   * @param {number | null | undefined} handled From the response to a join or reconnect.
-   * @param {Link} [link] None if the seat has ended.
+   * @param {Acknowledgement} response To a join or reconnect.
+   * @param {Link | undefined} link None if the seat has ended.
+   * @param {(number: number) => void} before Gets the number of each message before that is sent.
    */
-  resume(handled, link) {
-    const uncertain = this.#numbered.onSeated(handled)
+  resume(response, link, before) {
+    const uncertain = this.#numbered.onSeated(response)
     if (!link) return uncertain
-    this.#isCounted = handled !== undefined
-    this.#numbered.repeat((packet) => this.#transmit(packet, link))
-    for (const packet of this.drain()) this.#sendFirst(packet, toMessages([packet])[0].type, link)
+    this.#isCounted = response.handled !== undefined
+    this.#numbered.repeat((packet, number) => {
+      before(number)
+      return this.#transmit(packet, link)
+    })
+    let number = this.lastNumber
+    for (const packet of this.drain()) {
+      before(++number)
+      this.#sendFirst(packet, toMessages([packet])[0].type, link)
+    }
     return uncertain
   }
 
   /**
    * Returns the packets that are uncertain.
-   * @param {number | undefined} handled @param {Link} link
+   * @param {Acknowledgement} acknowledgement @param {Link} link
    */
-  onEcho(handled, link) {
-    return this.#numbered.onEcho(handled, link.unconfirmed.length)
+  acknowledge(acknowledgement, link) {
+    return this.#numbered.acknowledge(acknowledgement, link.unconfirmed.length)
   }
 
   /**
@@ -70,6 +79,11 @@ export class Outbox {
 
   get lastNumber() {
     return this.#numbered.lastNumber
+  }
+
+  /** The number that the latest message has, or will get. */
+  get position() {
+    return this.lastNumber + this.#queue.length
   }
 
   /** Returns the packets that were sent and not acknowledged. */

@@ -1,4 +1,4 @@
-/** @typedef {{ type: string, data: any, whole?: boolean, run?: string, n?: number }} RoomMessage A reliable one has `run` and `n`. */
+/** @typedef {{ type: string, data: any, whole?: boolean, late?: boolean, run?: string, n?: number }} RoomMessage A reliable one has `run` and `n`. */
 /** @typedef {{ dropped?: { run: string, n: number }, messages?: RoomMessage[], binary?: number, plain?: number }} Recent */
 /** @typedef {{ highest?: [string, number][], binary?: number, plain?: number }} Seen */
 

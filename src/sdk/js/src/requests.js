@@ -9,6 +9,7 @@ import { fits, REQUEST } from "./outbox.js"
  * @typedef {object} PendingRequest
  * @property {string} type
  * @property {string} content The JSON of its type and data, from the time of the call.
+ * @property {number} after The number of the send that the page has made before it.
  * @property {boolean} wasSent
  * @property {ReturnType<typeof setTimeout>} [timer] For its next sending.
  * @property {(answer: any) => void} resolve
@@ -47,8 +48,8 @@ export class Requests {
     return new Promise((resolve) => (this.#onIdle = resolve))
   }
 
-  /** @param {string} type @param {unknown} data @param {number} timeoutMs @returns {Promise<any>} */
-  async request(type, data, timeoutMs) {
+  /** @param {string} type @param {unknown} data @param {number} timeoutMs @param {number} after @returns {Promise<any>} */
+  async request(type, data, timeoutMs, after) {
     if (!(timeoutMs > 0)) throw new TypeError("timeoutMs must be a positive number")
     if (this.#pending.size >= PENDING_MAX) {
       throw new RoomraftError("RATE_LIMITED", `"${type}" was not sent: ${PENDING_MAX} requests are unanswered already`)
@@ -58,7 +59,7 @@ export class Requests {
     const expire = () => this.#giveUp(id, `no answer within ${timeoutMs / 1000} s`)
     const cancel = countdown(timeoutMs, expire, () => this.#link()?.heartbeat.isTransferring)
     return new Promise((resolve, reject) => {
-      this.#pending.set(id, { type, content, wasSent: false, resolve, reject })
+      this.#pending.set(id, { type, content, after, wasSent: false, resolve, reject })
       this.#send(id)
     }).finally(cancel)
   }
@@ -70,8 +71,12 @@ export class Requests {
     else request?.resolve(data)
   }
 
-  repeatAll() {
-    for (const id of this.#pending.keys()) this.#send(id)
+  /** Returns a function that repeats, once each, those that the page has made before the send with a number. */
+  repeater() {
+    const due = Array.from(this.#pending)
+    return (number = Infinity) => {
+      while (due[0]?.[1].after < number) this.#send(due.splice(0, 1)[0][0])
+    }
   }
 
   /** @param {string} cause */

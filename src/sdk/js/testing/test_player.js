@@ -261,7 +261,7 @@ export class TestPlayer {
   /** @param {import("../src/reliable.js").Recent} recent */
   #takeRecent(recent) {
     if (this.#seen.catchUp(recent, !this.#token)) this.#takeMessage({ type: MISSED, data: {} })
-    for (const message of recent.messages ?? []) this.#takeMessage(message)
+    for (const message of recent.messages ?? []) this.#takeMessage({ ...message, late: message.type !== MISSED })
   }
 
   /** @param {import("../src/reliable.js").RoomMessage} message */
@@ -280,7 +280,7 @@ export class TestPlayer {
       if (type !== "$left") this.#heard.push([type, data])
       else if (data.canReconnect) this.#onSentAway()
       else this.#endSeat(data.reason)
-      this.#inbox.deliver(type, data, message.run !== undefined)
+      this.#inbox.deliver(type, data, message.run !== undefined, message.late)
     }
   }
 

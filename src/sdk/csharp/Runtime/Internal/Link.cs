@@ -29,7 +29,7 @@ namespace Roomraft.Internal
         /// <summary>Messages that the server may not have read yet.</summary>
         public readonly Queue<string> Unconfirmed = new Queue<string>();
         /// <summary>Gets the number of the last message that the room has handled, if the echo has one.</summary>
-        public Action<long?> OnEcho;
+        public Action<JsonValue, JsonValue> OnEcho;
 
         readonly Context _context;
         readonly Loop _loop;
@@ -235,7 +235,7 @@ namespace Roomraft.Internal
             if (kind == HeartbeatPacket)
             {
                 Confirm(Heartbeat.OnReply(_loop.Now, packet[1].Number));
-                OnEcho?.Invoke(packet[2].Kind == JsonKind.Number ? (long)packet[2].Number : (long?)null);
+                OnEcho?.Invoke(packet[2], packet[3]);
                 return;
             }
             Heartbeat.OnPacket();

@@ -24,38 +24,35 @@ namespace Roomraft.Internal
 
         public void Keep(string packet) => _kept.Add(new KeyValuePair<long, string>(++LastNumber, packet));
 
-        /// <summary>Returns the packets that are given up. The connection holds <paramref name="unreadCount"/> anyway.</summary>
-        public string[] OnEcho(long? handled, int unreadCount)
+        /// <summary>Returns the packets that are uncertain. The connection holds <paramref name="unreadCount"/> anyway.</summary>
+        public string[] Acknowledge(JsonValue handled, JsonValue range, int unreadCount)
         {
-            Acknowledge(handled ?? 0);
+            var uncertain = Forget(handled, range);
             var count = 0;
             for (long length = 0; count < Math.Min(_kept.Count, KeptMax); count++)
             {
                 length += _kept[_kept.Count - 1 - count].Value.Length;
                 if (length > KeptLengthMax) break;
             }
-            return GiveUp(Math.Max(count, unreadCount));
+            return uncertain.Concat(GiveUp(Math.Max(count, unreadCount))).ToArray();
         }
 
-        /// <summary>Returns the packets of which the room cannot say whether it has handled them.</summary>
-        public string[] OnSeated(long? handled)
+        /// <summary>Returns the packets that are uncertain.</summary>
+        public string[] OnSeated(JsonValue response)
         {
-            if (handled <= LastNumber)
-            {
-                Acknowledge(handled.Value);
-                return new string[0];
-            }
+            var handled = response["handled"].As<long?>();
+            if (handled <= LastNumber) return Forget(response["handled"], response["uncertain"]);
             // With a higher number, another client has used the seat, and perhaps the same numbers.
             LastNumber = handled ?? LastNumber;
             return GiveUp();
         }
 
         /// <summary><paramref name="transmit"/> returns whether it has sent the packet.</summary>
-        public void Repeat(Func<string, bool> transmit)
+        public void Repeat(Func<string, long, bool> transmit)
         {
             foreach (var kept in _kept.ToArray())
             {
-                if (!transmit(kept.Value)) _kept.Remove(kept);
+                if (!transmit(kept.Value, kept.Key)) _kept.Remove(kept);
             }
         }
 
@@ -67,6 +64,15 @@ namespace Roomraft.Internal
             return packets;
         }
 
-        void Acknowledge(long handled) => _kept.RemoveAll(kept => kept.Key <= handled);
+        string[] Forget(JsonValue handled, JsonValue range)
+        {
+            long first = NumberOf(range[0]), last = NumberOf(range[1]), acknowledged = NumberOf(handled);
+            Func<long, bool> isUncertain = number => number >= first && number <= last;
+            var uncertain = _kept.Where(kept => isUncertain(kept.Key)).Select(kept => kept.Value).ToArray();
+            _kept.RemoveAll(kept => kept.Key <= acknowledged || isUncertain(kept.Key));
+            return uncertain;
+        }
+
+        static long NumberOf(JsonValue value) => value.Kind == JsonKind.Number ? (long)value.Number : 0;
     }
 }

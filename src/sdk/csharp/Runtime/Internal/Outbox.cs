@@ -38,19 +38,32 @@ namespace Roomraft.Internal
             return isSent;
         }
 
-        /// <summary>Sends what the room lacks, unless the seat has ended and there is no link. Returns what is uncertain.</summary>
-        public string[] Resume(JsonValue response, Link link)
+        /// <summary>
+        /// Sends what the room lacks, unless the seat has ended and there is no link. First calls <paramref name="before"/>
+        /// with the number of each. Returns what is uncertain.
+        /// </summary>
+        public string[] Resume(JsonValue response, Link link, Action<long> before)
         {
-            var uncertain = _numbered.OnSeated(response["handled"].As<long?>());
+            var uncertain = _numbered.OnSeated(response);
             if (link == null) return uncertain;
             _isCounted = response.ContainsKey("handled");
-            _numbered.Repeat(packet => Transmit(packet, ToMessage(packet).Type, link));
-            foreach (var packet in Drain()) Send(packet, ToMessage(packet).Type, link);
+            _numbered.Repeat((packet, number) =>
+            {
+                before(number);
+                return Transmit(packet, ToMessage(packet).Type, link);
+            });
+            var position = LastNumber;
+            foreach (var packet in Drain())
+            {
+                before(++position);
+                Send(packet, ToMessage(packet).Type, link);
+            }
             return uncertain;
         }
 
         /// <summary>Returns the packets that are uncertain.</summary>
-        public string[] OnEcho(long? handled, Link link) => _numbered.OnEcho(handled, link.Unconfirmed.Count);
+        public string[] Acknowledge(JsonValue handled, JsonValue range, Link link) =>
+            _numbered.Acknowledge(handled, range, link.Unconfirmed.Count);
 
         /// <summary>Returns the packets that are uncertain.</summary>
         public string[] OnClosed(Link link)
@@ -68,6 +81,9 @@ namespace Roomraft.Internal
         public string[] GiveUp() => _numbered.GiveUp();
 
         public long LastNumber => _numbered.LastNumber;
+
+        /// <summary>The number that the latest message has, or will get.</summary>
+        public long Position => LastNumber + _queue.Count;
 
         public string[] Drain()
         {

@@ -27,11 +27,11 @@ namespace Roomraft.Internal
             _link = link;
         }
 
-        public Request Start(JsonValue message, double timeoutMs)
+        public Request Start(JsonValue message, double timeoutMs, long after)
         {
             if (_pending.Count >= PendingMax)
                 throw new RoomraftException(ErrorCodes.RateLimited, $"{PendingMax} requests are already waiting for an answer");
-            var request = new Request { Id = ++_lastId, Message = message, Answer = new Promise<JsonValue>(_loop) };
+            var request = new Request { Id = ++_lastId, After = after, Message = message, Answer = new Promise<JsonValue>(_loop) };
             Action expire = () => GiveUp(request, RoomraftException.Timeout("the room did not answer", timeoutMs).Message);
             request.Timeout = _loop.Countdown(timeoutMs, expire, () => _link()?.IsTransferring == true);
             _pending.Add(request);
@@ -66,9 +66,14 @@ namespace Roomraft.Internal
             }
         }
 
-        public void SendAll()
+        /// <summary>Returns what repeats, once each, those that the game has made before the send with a number.</summary>
+        public Action<long> Repeater()
         {
-            foreach (var request in _pending.ToArray()) Send(request);
+            var due = new Queue<Request>(_pending);
+            return number =>
+            {
+                while (due.Count > 0 && due.Peek().After < number) Send(due.Dequeue());
+            };
         }
 
         public void GiveUpAll(string cause)
@@ -120,6 +125,8 @@ namespace Roomraft.Internal
         public sealed class Request
         {
             public long Id;
+            /// <summary>The number of the send that the game has made before it.</summary>
+            public long After;
             public JsonValue Message;
             public Promise<JsonValue> Answer;
             public Alarm Timeout;

@@ -102,7 +102,7 @@ namespace Roomraft.Internal
             if (Status == RoomStatus.Left) throw new RoomraftException(ErrorCodes.Unavailable, "the player has left the room");
             if (_refusesRequests) throw new RoomraftException(ErrorCodes.Unavailable, "the player is leaving the room");
             if (Token == "") throw new RoomraftException(ErrorCodes.InvalidRequest, "a spectator cannot make requests");
-            return Requests.Start(message, timeoutMs);
+            return Requests.Start(message, timeoutMs, _outbox.Position);
         }
 
         public async Task<bool> LeaveAfterRequests()
@@ -150,10 +150,10 @@ namespace Roomraft.Internal
             Token = response["sessionToken"].StringOrNull ?? "";
             State.ForgetPair();
             _hasEnded = response["ended"].IsTrue;
-            Link.OnEcho = handled =>
-                ReportUncertain(ToMessages(_outbox.OnEcho(handled, Link)), "the room does not acknowledge messages");
-            var uncertain = _outbox.Resume(response, LinkToRoom);
-            Requests.SendAll();
+            Link.OnEcho = (handled, range) => Acknowledge(handled, range, "the room does not acknowledge messages");
+            var repeatRequests = Requests.Repeater();
+            var uncertain = _outbox.Resume(response, LinkToRoom, repeatRequests);
+            repeatRequests(long.MaxValue);
             SetStatus(RoomStatus.Playing, null, uncertain);
             _line.Listen();
             return response;
@@ -177,7 +177,7 @@ namespace Roomraft.Internal
             else if (message.Name == "$restored")
             {
                 State.ForgetPair();
-                Requests.SendAll();
+                Requests.Repeater()(long.MaxValue);
             }
             else if (message.Name == "$timers")
             {
@@ -185,6 +185,9 @@ namespace Roomraft.Internal
                 _timersAt = _context.Loop.Now;
             }
             else if (message.Name == "$tick") OnTick(new TickReport(data, _context.Loop.Now));
+            else if (message.Name == "$cutOff") MoveIfPossible();
+            else if (message.Name == "$uncertain" && data.ContainsKey("handled"))
+                Acknowledge(data["handled"], data["uncertain"], "the room's server was lost");
             else if (message.Name == "$uncertain")
                 ReportUncertain(WithoutRequests(data["messages"].Values.Select(one => new Message(one))), "the room's server was lost");
             else if (message.Name == "$redirect")
@@ -199,7 +202,10 @@ namespace Roomraft.Internal
             if (_seen.CatchUp(recent, isSpectator: Token == "")) Inbox.Receive(Message.Missed, 0);
             var messages = recent["messages"];
             foreach (var message in messages.Values)
-                Receive(new Incoming { Name = "RoomMessage", Data = message, Size = size / messages.Count });
+            {
+                var late = message.With("late", message["type"].StringOrNull != Message.Missed.Type);
+                Receive(new Incoming { Name = "RoomMessage", Data = late, Size = size / messages.Count });
+            }
         }
 
         void ReceiveFromRoom(JsonValue fields, int size)
@@ -229,6 +235,35 @@ namespace Roomraft.Internal
                     break;
             }
         }
+
+        /// <summary>Keeps the connection unless another server takes players: in an outage of all, a search would give up.</summary>
+        async void MoveIfPossible()
+        {
+            var own = Link;
+            // Behind one address, a new connection may reach another server.
+            var url = _context.Addresses.Ordered().Find(other => other != own.Url) ?? own.Url;
+            // So the next attempt takes another address, unless this one succeeds.
+            _context.Addresses.OnFailed(url);
+            Link probe = null;
+            try
+            {
+                probe = new Link(_context, url);
+                await probe.Opened;
+                if ((await probe.Request("CheckServer", JsonValue.EmptyObject))["ready"].IsTrue && Link == own)
+                    Reconnect(new RoomraftException(ErrorCodes.Unavailable, "the server is cut off from its cluster"), url);
+            }
+            catch (RoomraftException)
+            {
+                // The server repeats its notice.
+            }
+            finally
+            {
+                probe?.Close();
+            }
+        }
+
+        void Acknowledge(JsonValue handled, JsonValue range, string cause) =>
+            ReportUncertain(ToMessages(_outbox.Acknowledge(handled, range, Link)), cause);
 
         void ReportUncertain(Message[] uncertain, string cause)
         {

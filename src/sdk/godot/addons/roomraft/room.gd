@@ -93,6 +93,12 @@ func _init(seat: _Seat) -> void:
 	_seat.inbox.listen(message_received, binary_received, error_received)
 
 
+## In a handler of [signal message_received]: whether the room has sent the message while the player
+## was away. A game can skip such effects as shots.
+func is_message_late() -> bool:
+	return _seat.inbox.is_late
+
+
 ## Sends a message. The room handles it once and in order, also across reconnects, unless
 ## [signal messages_uncertain] or [signal messages_unsent] gives it back. While reconnecting, up to
 ## 200 messages and 64 KiB wait for the next connection. Returns [code]false[/code] if the message

@@ -8,6 +8,9 @@ const _Scenes := preload("scenes.gd")
 const WAITING_MAX := 1_000
 const MISSED := "$missed"
 
+# That of the message whose signal is being emitted.
+var is_late := false
+
 var _context: _Context
 var _messages := Signal()
 var _binaries := Signal()
@@ -29,7 +32,7 @@ func listen(messages: Signal, binaries: Signal, errors: Signal) -> void:
 	_errors = errors
 
 
-# Takes the type and the data of a message, or only the bytes of a binary one.
+# Takes the type, the data and the lateness of a message, or only the bytes of a binary one.
 func deliver(arguments: Array) -> void:
 	_waiting.append(arguments)
 	flush()
@@ -52,7 +55,9 @@ func flush(is_last := false) -> void:
 		if arguments.size() == 1:
 			_binaries.emit(arguments[0])
 		else:
+			is_late = arguments.size() > 2 and arguments[2]
 			_messages.emit(arguments[0], arguments[1])
+			is_late = false
 	if _dropped_count > 0 and _has_listener():
 		var text := "dropped the oldest %d messages: only %d are kept until a signal is connected"
 		report(text % [_dropped_count, WAITING_MAX])

@@ -2,7 +2,7 @@ extends RefCounted
 # One WebSocket and its pending calls. It closes once, whatever the reason.
 
 # With the number of the last message that the room has handled, or 0.
-signal echoed(handled: int)
+signal echoed(acknowledgement: Dictionary)
 
 const _Address := preload("address.gd")
 const _Context := preload("context.gd")
@@ -177,17 +177,19 @@ func _may_have_gaps(packets: Array) -> bool:
 func _handle(packet: Variant, on_message: Callable) -> void:
 	match _Json.parse(packet) if packet is String else [MESSAGE, BINARY, packet]:
 		[HEARTBEAT, var number]:
-			_on_echo(number, null)
-		[HEARTBEAT, var number, var handled, ..]:
-			_on_echo(number, handled)
+			_on_echo(number, {})
+		[HEARTBEAT, var number, var handled]:
+			_on_echo(number, {"handled": handled})
+		[HEARTBEAT, var number, var handled, var uncertain, ..]:
+			_on_echo(number, {"handled": handled, "uncertain": uncertain})
 		var parsed:
 			heartbeat.on_packet()
 			_dispatch(parsed, on_message)
 
 
-func _on_echo(number: Variant, handled: Variant) -> void:
+func _on_echo(number: Variant, acknowledgement: Dictionary) -> void:
 	_confirm(heartbeat.on_reply(_context.now_ms(), number))
-	echoed.emit(handled if handled is int else 0)
+	echoed.emit(acknowledgement)
 
 
 func _dispatch(packet: Variant, on_message: Callable) -> void:

@@ -23,9 +23,9 @@ func keep(packet: String) -> void:
 	_kept[last_number] = packet
 
 
-# Returns the packets that are given up. The connection holds `unread_count` anyway.
-func on_echo(handled: int, unread_count: int) -> Array[String]:
-	_acknowledge(handled)
+# Returns the packets that are uncertain. The connection holds `unread_count` anyway.
+func acknowledge(acknowledgement: Dictionary, unread_count: int) -> Array[String]:
+	var uncertain := _forget(acknowledgement)
 	var packets := _kept.values()
 	var count := 0
 	var length := 0
@@ -34,25 +34,27 @@ func on_echo(handled: int, unread_count: int) -> Array[String]:
 		if length > KEPT_LENGTH_MAX:
 			break
 		count += 1
-	return give_up(maxi(count, unread_count))
+	uncertain.append_array(give_up(maxi(count, unread_count)))
+	return uncertain
 
 
-# Returns the packets of which the room cannot say whether it has handled them.
-func on_seated(handled: Variant) -> Array[String]:
+# Returns the packets that are uncertain.
+func on_seated(response: Dictionary) -> Array[String]:
+	var handled: Variant = response.get("handled")
 	if handled is not int:
 		return give_up()
 	if handled > last_number:
 		# Another client has used the seat, and perhaps the same numbers.
 		last_number = handled
 		return give_up()
-	_acknowledge(handled)
-	return []
+	return _forget(response)
 
 
-# `transmit` returns whether it has sent the packet.
-func repeat(transmit: Callable) -> void:
+# `before` gets each number. `transmit` returns whether it has sent the packet.
+func repeat(before: Callable, transmit: Callable) -> void:
 	for number: int in _kept.keys():
-		if not transmit.call(_kept[number]):
+		before.call(number)
+		if number in _kept and not transmit.call(_kept[number]):
 			_kept.erase(number)
 
 
@@ -66,7 +68,14 @@ func give_up(kept_count := 0) -> Array[String]:
 	return packets
 
 
-func _acknowledge(handled: int) -> void:
+func _forget(acknowledgement: Dictionary) -> Array[String]:
+	var handled: Variant = acknowledgement.get("handled")
+	var span: Variant = acknowledgement.get("uncertain")
+	var uncertain: Array[String] = []
 	for number: int in _kept.keys():
-		if number <= handled:
+		if span is Array and number >= span[0] and number <= span[1]:
+			uncertain.append(_kept[number])
 			_kept.erase(number)
+		elif handled is int and number <= handled:
+			_kept.erase(number)
+	return uncertain

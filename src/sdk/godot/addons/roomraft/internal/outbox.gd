@@ -53,21 +53,24 @@ func send(packet: String, type: String, link: _Link) -> bool:
 	return is_sent
 
 
-# Sends what the room lacks, unless the seat has ended and there is no link. Returns the packets
-# that are uncertain.
-func resume(response: Dictionary, link: _Link) -> Array[String]:
-	var uncertain := _numbered.on_seated(response.get("handled"))
+# Sends what the room lacks, unless the seat has ended and there is no link. First calls `before`
+# with the number of each. Returns the packets that are uncertain.
+func resume(response: Dictionary, link: _Link, before: Callable) -> Array[String]:
+	var uncertain := _numbered.on_seated(response)
 	if link:
 		_is_counted = "handled" in response
-		_numbered.repeat(_transmit.bind(link))
+		_numbered.repeat(before, _transmit.bind(link))
+		var number := last_number()
 		for packet: String in drain():
+			number += 1
+			before.call(number)
 			send(packet, _Json.parse(packet)[2].type, link)
 	return uncertain
 
 
 # Returns the packets that are uncertain.
-func on_echo(handled: int, link: _Link) -> Array[String]:
-	return _numbered.on_echo(handled, link.unconfirmed.size())
+func acknowledge(acknowledgement: Dictionary, link: _Link) -> Array[String]:
+	return _numbered.acknowledge(acknowledgement, link.unconfirmed.size())
 
 
 # Returns the packets that are uncertain.
@@ -89,6 +92,11 @@ func give_up() -> Array[String]:
 
 func last_number() -> int:
 	return _numbered.last_number
+
+
+# The number that the latest message has, or will get.
+func position() -> int:
+	return last_number() + _queue.size()
 
 
 func drain() -> Array[String]:

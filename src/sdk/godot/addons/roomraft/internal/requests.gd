@@ -33,11 +33,12 @@ func is_idle() -> bool:
 	return _pending.is_empty()
 
 
-func add(type: String, data: Variant, timeout_ms: float, link: _Link) -> _Task:
+func add(type: String, data: Variant, timeout_ms: float, after: int, link: _Link) -> _Task:
 	if _pending.size() >= PENDING_MAX:
 		return refused(type, "RATE_LIMITED", "%d requests are unanswered already" % PENDING_MAX)
 	var request := _Request.new()
 	request.type = type
+	request.after = after
 	request.data = _Json.plain(data)
 	request.countdown = _Countdown.new(_context, timeout_ms)
 	_last_id += 1
@@ -68,9 +69,15 @@ func receive(response: Dictionary) -> void:
 	request.finish(RoomraftError.new(error.code, error.message) if error else null)
 
 
-func repeat_all(link: _Link) -> void:
-	for id: int in _pending.keys():
-		_send(id, link)
+# Returns what repeats, once each, those that the game has made before the send with a number.
+func repeater(link: _Link) -> Callable:
+	var due := _pending.duplicate()
+	return func(number := 1 << 62) -> void:
+		for id: int in due.keys():
+			if due[id].after >= number:
+				break
+			due.erase(id)
+			_send(id, link)
 
 
 func give_up_all(cause: String) -> void:
@@ -112,6 +119,8 @@ class _Request:
 
 	var type: String
 	var data: Variant
+	# The number of the send that the game has made before it.
+	var after: int
 	var was_sent := false
 	var countdown: _Countdown
 	var repetition: _Countdown

@@ -19,6 +19,7 @@ const _Outbox := preload("outbox.gd")
 const _Requests := preload("requests.gd")
 const _Search := preload("search.gd")
 const _SeenMessages := preload("seen_messages.gd")
+const _ServerProbe := preload("server_probe.gd")
 const _Task := preload("task.gd")
 const _Timeline := preload("steps/timeline.gd")
 const _Views := preload("views.gd")
@@ -55,6 +56,7 @@ var _remembered := {"remembers": true}
 var _has_ended := false
 # Runs while there is no connection.
 var _search: _Search
+var _probe: _ServerProbe
 var _first_state: _Countdown
 var _farewell: _Farewell
 var _is_leaving := false
@@ -92,6 +94,9 @@ func poll() -> void:
 func _poll() -> void:
 	if link:
 		_poll_link(link)
+	if _probe and _probe.poll():
+		var cause := RoomraftError.new("UNAVAILABLE", "the server is cut off from its cluster")
+		_reconnect(cause, _probe.link.url)
 	if _search:
 		_poll_search()
 	if (
@@ -123,7 +128,7 @@ func request(type: String, data: Variant, timeout_ms: float) -> _Task:
 	if token.is_empty():
 		return _Requests.refused(type, "INVALID_REQUEST", "spectators cannot make requests")
 	var limit_ms := timeout_ms if timeout_ms > 0 else _context.timeout_ms
-	return _requests.add(type, data, limit_ms, _link_to_room())
+	return _requests.add(type, data, limit_ms, _outbox.position(), _link_to_room())
 
 
 func stop() -> void:
@@ -158,8 +163,8 @@ func _link_to_room() -> _Link:
 	return null if _has_ended else link
 
 
-func _on_echoed(handled: int) -> void:
-	_tell_uncertain(_Outbox.to_messages(_outbox.on_echo(handled, link)))
+func _acknowledge(acknowledgement: Dictionary) -> void:
+	_tell_uncertain(_Outbox.to_messages(_outbox.acknowledge(acknowledgement, link)))
 
 
 func _on_woke() -> void:
@@ -189,9 +194,10 @@ func _on_seated(seated: _Link, response: Dictionary) -> void:
 	token = response.sessionToken
 	_connected_at = _context.now_ms()
 	_has_ended = response.get("ended", false)
-	link.echoed.connect(_on_echoed)
-	var unconfirmed := _outbox.resume(response, _link_to_room())
-	_requests.repeat_all(_link_to_room())
+	link.echoed.connect(_acknowledge)
+	var repeat_requests := _requests.repeater(_link_to_room())
+	var unconfirmed := _outbox.resume(response, _link_to_room(), repeat_requests)
+	repeat_requests.call()
 	_tell_status(unconfirmed)
 	if not response.get("state") and not _has_ended:
 		settle()
@@ -236,10 +242,15 @@ func _receive(message_name: String, data: Variant) -> void:
 		"$tick":
 			timeline.on_tick(data)
 		"$restored":
-			_requests.repeat_all(_link_to_room())
+			_requests.repeater(_link_to_room()).call()
+		"$cutOff":
+			_stop_probe()
+			_probe = _ServerProbe.new(_context, link.url)
 		"$redirect":
 			var moved := RoomraftError.new("UNAVAILABLE", "the room has moved to another server")
 			_reconnect(moved, _Address.resolve_redirect(data.address, link.url))
+		"$uncertain" when "handled" in data:
+			_acknowledge(data)
 		"$uncertain":
 			_tell_uncertain(_Outbox.without_repeated(data.messages))
 
@@ -250,7 +261,7 @@ func _receive_recent(recent: Dictionary) -> void:
 	for message: Dictionary in recent.get("messages", []):
 		# The game may have left.
 		if link:
-			_receive("RoomMessage", message)
+			_receive("RoomMessage", message.merged({"late": message.type != _Inbox.MISSED}))
 
 
 func _receive_message(message: Dictionary) -> void:
@@ -273,7 +284,7 @@ func _receive_message(message: Dictionary) -> void:
 					settle()
 				finish(RoomraftError.new("REMOVED", notice.reason, reason))
 		_:
-			inbox.deliver([message.type, message.get("data")])
+			inbox.deliver([message.type, message.get("data"), message.get("late", false)])
 
 
 func _reconnect(cause: RoomraftError, target := "") -> void:
@@ -325,8 +336,15 @@ func _poll_leave() -> void:
 		finish(null)
 
 
+func _stop_probe() -> void:
+	if _probe:
+		_probe.link.close()
+		_probe = null
+
+
 # Returns the packets that are uncertain.
 func _disconnect() -> Array[String]:
+	_stop_probe()
 	views.interrupt()
 	if link == null:
 		return []
