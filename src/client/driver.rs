@@ -139,7 +139,7 @@ impl Driver {
                 let answer = self.session.link().map(|link| link.call(name, input));
                 self.calls.extend(answer.map(|answer| OpenCall { answer, reply, login }));
             }
-            Command::Request(request) if is_seated => self.session.requests.add(request),
+            Command::Request(request) if is_seated => self.session.request(request),
             Command::Request(request) => request.fail(&ClientError::NotInRoom.to_string()),
             Command::Send { message, reply } => {
                 match if self.session.is_in_room() { self.session.send(message) } else { Err(ClientError::NotInRoom) } {
@@ -214,7 +214,8 @@ impl Driver {
                 _ => {}
             },
             Report::Response(reply, outcome) => drop(reply.send(outcome)),
-            Report::Uncertain(_) | Report::Answer => {}
+            Report::Uncertain(messages) => self.events.push(Event::Uncertain(messages)),
+            Report::Answer => {}
         }
     }
 

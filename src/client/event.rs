@@ -42,6 +42,8 @@ pub enum Event {
     /// lost, so the next `$state` may be older than the previous one. Not emitted after a plain reconnect, a migration
     /// or a graceful stop. A relayed player receives this event without [`Disconnected`](Self::Disconnected).
     RolledBack,
+    /// The room may or may not have handled these messages, and they are not sent again.
+    Uncertain(Vec<super::Message>),
     /// The client has ended; no event follows.
     Closed {
         /// Why the client closed.
@@ -74,11 +76,18 @@ pub struct Events {
     /// The types of the states that have changed, and whose events are still to come.
     changed: vec::IntoIter<&'static str>,
     own: Value,
+    is_late: bool,
 }
 
 impl Events {
     pub(super) fn new(receiver: mpsc::Receiver<Queued>) -> Self {
-        Self { receiver, shown: ShownState::default(), changed: vec::IntoIter::default(), own: Value::Null }
+        Self {
+            receiver,
+            shown: ShownState::default(),
+            changed: vec::IntoIter::default(),
+            own: Value::Null,
+            is_late: false,
+        }
     }
 
     /// Waits for the next event. Returns `None` after the client has closed.
@@ -92,7 +101,13 @@ impl Events {
         &self.own
     }
 
+    /// Whether the latest event is a message that the room has sent while the player was away.
+    pub fn is_late(&self) -> bool {
+        self.is_late
+    }
+
     fn take_in(&mut self, entry: Queued) -> Option<Event> {
+        self.is_late = matches!(&entry, Queued::Room(from_room) if from_room.message.is_late);
         match entry {
             Queued::Event(event) => return Some(event),
             Queued::Notice(name) => self.shown.observe(&name),

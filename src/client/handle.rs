@@ -146,8 +146,8 @@ impl Client {
     }
 
     /// Sends a message to the player's room, which handles it once and in order. After a lost connection, the client
-    /// repeats those of its last 600 messages that the room lacks. It does not report those that a crash of the room's
-    /// server or a longer outage loses: use a [request](Self::request) to learn the outcome.
+    /// repeats those of its last 600 messages that the room lacks. Those that a crash of the room's server or a longer
+    /// outage may have lost come back as [`Event::Uncertain`](super::Event::Uncertain).
     ///
     /// # Errors
     /// [`ClientError::NotInRoom`], [`ClientError::TooLarge`], [`ClientError::ConnectionLost`];

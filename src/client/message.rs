@@ -23,15 +23,28 @@ pub struct Message {
     /// Kept as text, which takes a tenth of the memory of a `Value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) data: Option<Box<RawValue>>,
+    #[serde(skip)]
+    pub(super) is_late: bool,
     /// Set if the text does not fit a type, which may have integers where the text has strings.
     #[serde(skip)]
     parsed: OnceLock<Box<(Value, KeyOrder)>>,
+}
+
+impl PartialEq for Message {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name && self.text() == other.text()
+    }
 }
 
 impl Message {
     /// The message type, such as `shot`.
     pub fn message_type(&self) -> &str {
         &self.name
+    }
+
+    /// Whether the room has sent it while the player was away. A game can skip such effects as shots.
+    pub fn is_late(&self) -> bool {
+        self.is_late
     }
 
     /// Reads the message's data.
@@ -53,7 +66,7 @@ impl Message {
     }
 
     pub(super) fn of_text(name: String, data: Option<Box<RawValue>>) -> Self {
-        Self { name, data, parsed: OnceLock::new() }
+        Self { name, data, is_late: false, parsed: OnceLock::new() }
     }
 
     pub(super) fn missed() -> Self {

@@ -95,8 +95,9 @@ pub struct GatewayConfig {
     /// The maximum size of a player's send queue, in bytes; a message that does not fit closes the connection, unless
     /// it is the only one. Each waiting message counts 80 bytes more than its size. Default 4 MiB.
     pub send_queue_bytes: usize,
-    /// Packets per second that a player may send on average. Default 200. A player's bandwidth is limited to the same
-    /// number of KiB per second, with bursts of up to half of [`send_queue_bytes`](Self::send_queue_bytes).
+    /// Packets per second that a player may send on average; more are read later. Default 200. A player's bandwidth is
+    /// limited to the same number of KiB per second, with bursts of up to half of
+    /// [`send_queue_bytes`](Self::send_queue_bytes).
     pub packets_per_second: u32,
     /// Packets that a player may send in one burst. Default 1,200, which holds all that a client repeats when it
     /// returns.

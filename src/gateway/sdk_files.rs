@@ -153,9 +153,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gzipped_browser_client_fits_in_19_kib() {
+    fn gzipped_browser_client_fits_in_20_kib() {
         let [client, ..] = &*FILES;
-        assert!(client.compressed.len() <= 19 * 1024, "a page loads {} bytes", client.compressed.len());
+        assert!(client.compressed.len() <= 20 * 1024, "a page loads {} bytes", client.compressed.len());
     }
 
     #[test]

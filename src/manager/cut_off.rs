@@ -21,6 +21,11 @@ impl DistributedRoomManager {
         self.parts.local.shared.lease.time_since_end()
     }
 
+    /// Whether this server has no registration yet, or its lease has expired.
+    pub(crate) fn lacks_lease(&self) -> bool {
+        self.server_epoch().is_none() || !self.time_without_lease().is_zero()
+    }
+
     /// Records whether another server has confirmed that the cluster runs without this one.
     pub(crate) fn set_cut_off(&self, is_cut_off: bool) {
         self.parts.local.is_cut_off.store(is_cut_off, Ordering::Relaxed);

@@ -51,7 +51,7 @@ pub(super) const COUNTERS: [(&str, &str); 28] = [
 ];
 
 /// Counters that are exported only after their first increment.
-pub(super) const OTHER_COUNTERS: [(&str, &str); 10] = [
+pub(super) const OTHER_COUNTERS: [(&str, &str); 11] = [
     (
         "roomraft_admissions_total",
         "Calls of `admit`, by `room_type` and `outcome`: `admitted`, `refused`, `failed`, `cancelled`",
@@ -65,10 +65,8 @@ pub(super) const OTHER_COUNTERS: [(&str, &str); 10] = [
         "Rooms that now copy their state to the standby as JSON, which costs more CPU than the binary form, by `reason`: `large state` (above 256 KiB), `unsupported` (`RoomHooks`, NaN in Rust, or a string above 1 KiB), `larger copy` or `larger changes` (JSON is smaller), `refused` (by the standby)",
     ),
     ("roomraft_gateway_errors_total", "Failed calls, by `code`"),
-    (
-        "roomraft_gateway_packets_dropped_total",
-        "Ignored packets, by `reason`: `rate`, `malformed`, `no room`, `no use`",
-    ),
+    ("roomraft_gateway_packets_dropped_total", "Ignored packets, by `reason`: `malformed`, `no room`, `no use`"),
+    ("roomraft_gateway_packets_delayed_total", "Packets after which reading has paused for `--packets-per-second`"),
     (
         "roomraft_gateway_connections_dropped_total",
         "Connections that the gateway closed, by `reason`: `slow`, `silent`, `oversize`, `malformed`, `invalid frame`, `invalid UTF-8`, `room lost`",

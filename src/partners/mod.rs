@@ -95,6 +95,7 @@ impl Partners {
         partners.spawn(partners.clone().follow_servers(changes));
         partners.spawn(partners.clone().report_problems());
         partners.spawn(partners.clone().disconnect_when_cut_off());
+        partners.spawn(partners.clone().tell_of_lost_lease());
         partners.start_copies(requests);
         Some(partners)
     }

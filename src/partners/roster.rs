@@ -72,6 +72,13 @@ impl Roster {
         }
     }
 
+    /// Starts the time anew in which the partners of recently dead servers are queried.
+    pub(super) fn keep_asking(&mut self, now: Instant) {
+        for (_, since) in self.left.iter_mut().filter(|(_, since)| now - *since < ASKED_FOR) {
+            *since = now;
+        }
+    }
+
     /// Forgets a server that has unregistered, because it leaves no rooms behind.
     pub(super) fn note_unregistered(&mut self, server_id: &ServerId) {
         self.online.retain(|member| member.server.server_id != *server_id);

@@ -23,6 +23,8 @@ pub(crate) mod call {
     pub(crate) const FIND_MATCH: &str = "FindMatch";
     /// Leaves the matchmaking queue.
     pub(crate) const LEAVE_QUEUE: &str = "LeaveQueue";
+    /// Asks whether the server takes players.
+    pub(crate) const CHECK_SERVER: &str = "CheckServer";
     /// Logs the player in.
     pub(crate) const AUTHENTICATE: &str = "Authenticate";
 }

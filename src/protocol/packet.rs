@@ -117,10 +117,11 @@ pub(crate) fn encode_heartbeat(number: Option<i64>) -> String {
     number.map_or_else(|| Packet::Heartbeat.encode(), |number| json!([HEARTBEAT, number]).to_string())
 }
 
-/// Encodes the echo of a heartbeat, which acknowledges the `handled` sends.
-pub(crate) fn encode_echo(number: Option<i64>, handled: Option<u64>) -> String {
-    match (number, handled) {
-        (Some(number), Some(handled @ 1..)) => format!("[{HEARTBEAT},{number},{handled}]"),
+/// Encodes the echo of a heartbeat.
+pub(crate) fn encode_echo(number: Option<i64>, acknowledgement: super::Acknowledgement) -> String {
+    match (number, acknowledgement.handled.unwrap_or(0), acknowledgement.uncertain) {
+        (Some(number), handled, Some(uncertain)) => json!([HEARTBEAT, number, handled, uncertain]).to_string(),
+        (Some(number), handled @ 1.., None) => format!("[{HEARTBEAT},{number},{handled}]"),
         _ => encode_heartbeat(number),
     }
 }
@@ -158,11 +159,6 @@ pub(crate) fn call_id(text: &[u8]) -> Option<Value> {
 /// Whether `text` starts like a message packet. Does not parse the rest.
 pub(crate) fn is_message(text: &[u8]) -> bool {
     after_kind(text, MESSAGE).is_some()
-}
-
-/// Whether `text` starts like the short form of a step. Does not parse the rest.
-pub(crate) fn is_step(text: &[u8]) -> bool {
-    after_kind(text, STEP).is_some()
 }
 
 /// Returns the short form of a step without its first element. Does not parse it.

@@ -15,7 +15,7 @@ use crate::{
 
 /// The newest frame version that this server supports. Each server publishes its version, and a stream uses the lower
 /// version of its two ends.
-pub(super) const VERSION: u32 = 7;
+pub(super) const VERSION: u32 = 8;
 /// The version of 0.2.0.
 pub(super) const VERSION_MIN: u32 = 7;
 
@@ -112,7 +112,8 @@ pub(super) enum ToGateway {
     Refused { player: u32, error: JoinError },
     /// A message from the room to some of the gateway's players.
     Message { players: Vec<u32>, message: Outgoing },
-    /// Acknowledgements: pairs of a player and the number of its last handled message.
+    /// Pairs of a player and the number of its last handled message, which the gateway need not keep. In version 7,
+    /// that also acknowledges its sends.
     Handled { counts: Vec<(u32, u64)> },
     /// The player has left or was removed.
     Left { player: u32 },
@@ -122,8 +123,10 @@ pub(super) enum ToGateway {
     Replaced { player: u32 },
     /// The room wants to know whether the player still answers.
     Ping { player: u32 },
-    /// The number of the seat's last handled send. Precedes `Entered`, if the room knows it.
+    /// In version 7: the number of the seat's last handled send. Precedes `Entered`, if the room knows it.
     HandledSends { player: u32, send: u64 },
+    /// From version 8 on: what each player's client is told of its sends. The first precedes `Entered`.
+    Acknowledged { players: Vec<(u32, crate::protocol::Acknowledgement)> },
 }
 
 /// Appends a frame to `buffer`. If the frame is too large, returns `false` and leaves the buffer unchanged.

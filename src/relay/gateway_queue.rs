@@ -14,9 +14,10 @@ use parking_lot::Mutex;
 use quinn::SendStream;
 use tokio::{sync::Notify, time::timeout};
 
-use super::frame::{ToGateway, append};
+use super::frame::{ToGateway, VERSION_MIN, append};
 use crate::{
     model::ServerId,
+    protocol::Acknowledgement,
     room::{Outgoing, Pinger, SharedQueue, gathering},
     util::lifo_slot,
 };
@@ -48,8 +49,9 @@ struct Waiting {
     bytes: usize,
     /// How many players the gateway has in the room.
     players: usize,
-    /// Unsent acknowledgements: the number of each player's last handled message.
+    /// Unsent reports: the number of each player's last handled message.
     handled: BTreeMap<u32, u64>,
+    acknowledged: BTreeMap<u32, Acknowledgement>,
     /// Whether the last message may wait for those of other rooms.
     gathers: bool,
     is_closed: bool,
@@ -80,6 +82,10 @@ impl Waiting {
         true
     }
 
+    fn has_reports(&self) -> bool {
+        !self.handled.is_empty() || !self.acknowledged.is_empty()
+    }
+
     fn close(&mut self) {
         *self = Self { is_closed: true, ..Self::default() };
     }
@@ -88,6 +94,10 @@ impl Waiting {
     fn write(&mut self, buffer: &mut Vec<u8>) {
         if !self.handled.is_empty() {
             append(&ToGateway::Handled { counts: std::mem::take(&mut self.handled).into_iter().collect() }, buffer);
+        }
+        if !self.acknowledged.is_empty() {
+            let players = std::mem::take(&mut self.acknowledged).into_iter().collect();
+            append(&ToGateway::Acknowledged { players }, buffer);
         }
         while buffer.len() < BATCH_BYTES
             && let Some(frame) = self.frames.pop_front()
@@ -118,6 +128,8 @@ fn is_same(one: &Outgoing, other: &Outgoing) -> bool {
 /// One player's handle to the shared [`GatewayQueue`].
 #[derive(Debug)]
 pub(super) struct PlayerQueue {
+    /// The frame version of the stream.
+    pub(super) version: u32,
     pub(super) queue: Arc<GatewayQueue>,
     pub(super) gateway: ServerId,
     pub(super) player: u32,
@@ -150,12 +162,13 @@ impl SharedQueue for PlayerQueue {
     }
 
     fn report_handled(&self, number: u64) {
-        self.handled.store(number, Ordering::Release);
-        let mut waiting = self.queue.waiting.lock();
-        let is_first = waiting.handled.is_empty();
-        waiting.handled.insert(self.player, number);
-        if is_first {
-            self.queue.changed.notify_one();
+        let number = self.handled.fetch_max(number, Ordering::AcqRel).max(number);
+        self.queue.report(|waiting| _ = waiting.handled.insert(self.player, number));
+    }
+
+    fn acknowledge(&self, acknowledgement: Acknowledgement) {
+        if self.version > VERSION_MIN {
+            self.queue.report(|waiting| waiting.acknowledged.entry(self.player).or_default().add(acknowledgement));
         }
     }
 }
@@ -164,6 +177,14 @@ impl GatewayQueue {
     /// Sets how many players the gateway has in the room.
     pub(super) fn set_players(&self, players: usize) {
         self.waiting.lock().players = players;
+    }
+
+    fn report(&self, add: impl FnOnce(&mut Waiting)) {
+        let mut waiting = self.waiting.lock();
+        if !waiting.has_reports() {
+            self.changed.notify_one();
+        }
+        add(&mut waiting);
     }
 
     /// Queues a control frame behind all earlier messages.
@@ -213,7 +234,7 @@ impl GatewayQueue {
                 if waiting.is_closed || !waiting.frames.is_empty() {
                     return;
                 }
-                !waiting.handled.is_empty()
+                waiting.has_reports()
             };
             if !only_reports {
                 changed.await;

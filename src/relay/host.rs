@@ -58,13 +58,14 @@ impl StreamHandler for Host {
             let _open = self.streams.token();
             let players = RemotePlayers {
                 host: self,
+                version,
                 gateway: &from.server_id,
                 queue: Arc::default(),
                 present: Mutex::default(),
             };
             tokio::select! {
                 () = players.queue.write_to(&mut send) => {}
-                ended = players.receive(version, &mut receive) => {
+                ended = players.receive(&mut receive) => {
                     if let Err(error) = ended {
                         tracing::debug!(gateway = %from.server_id, %error, "the stream of a gateway was lost");
                     }
@@ -80,6 +81,7 @@ impl StreamHandler for Host {
 /// The players that another server's gateway relays over one stream.
 struct RemotePlayers<'h> {
     host: &'h Host,
+    version: u32,
     gateway: &'h ServerId,
     queue: Arc<GatewayQueue>,
     present: Mutex<HashMap<u32, Arc<RemotePlayer>>>,
@@ -97,7 +99,8 @@ struct RemotePlayer {
 }
 
 impl RemotePlayers<'_> {
-    async fn receive(&self, version: u32, stream: &mut RecvStream) -> Result<(), QuicError> {
+    async fn receive(&self, stream: &mut RecvStream) -> Result<(), QuicError> {
+        let version = self.version;
         if !(VERSION_MIN..=VERSION).contains(&version) {
             let problem = format!("frames of version {version}, this server reads {VERSION_MIN} to {VERSION}");
             return Err(QuicError::Malformed(problem));
@@ -160,6 +163,7 @@ impl RemotePlayers<'_> {
     /// Spawns the task that joins a player and runs its session.
     fn let_in(&self, player: u32, entry: Entry, call: Option<String>, login: KeptLogin, arrival: Arrival) {
         let queue = Arc::new(PlayerQueue {
+            version: self.version,
             queue: Arc::clone(&self.queue),
             gateway: self.gateway.clone(),
             player,
@@ -168,7 +172,7 @@ impl RemotePlayers<'_> {
         });
         let connection = Connection::shared(Arc::clone(&queue) as Arc<dyn SharedQueue>);
         connection.set_login(login);
-        connection.set_arrival(arrival);
+        connection.set_arrival(Arrival { is_automatic: call.is_none(), ..arrival });
         connection.set_pinger(Arc::<PlayerQueue>::downgrade(&queue));
         let (session, room_id, wants_to_leave) = Default::default();
         let remote = Arc::new(RemotePlayer { connection, queue, session, room_id, wants_to_leave });
@@ -237,7 +241,7 @@ impl RemotePlayer {
             if let Some(call) = call {
                 connection.send(joined_response(call, joined, &connection));
             }
-            if let Some(send) = connection.handled_sends().filter(|_| connection.arrival().counts) {
+            if let Some(send) = connection.acknowledgement().handled.filter(|_| queue.version == VERSION_MIN) {
                 queue.queue.add(ToGateway::HandledSends { player: queue.player, send });
             }
             queue.queue.add(ToGateway::Entered { player: queue.player, joined: joined.clone() });

@@ -302,6 +302,10 @@ impl RoomCore {
         self.moving.load(Ordering::Acquire)
     }
 
+    pub(crate) fn is_disposed(&self) -> bool {
+        matches!(self.ended.get(), Some(Ended::Disposed(_)))
+    }
+
     pub(crate) fn set_moving(&self, moving: bool) {
         self.moving.store(moving, Ordering::Release);
     }

@@ -10,6 +10,7 @@ use crate::{model::PlayerId, protocol::PlayerInput};
 
 static SAMPLING: Sampling = Sampling::new();
 
+#[derive(Debug)]
 pub(crate) struct PlayerMessage {
     pub(crate) content: PlayerInput,
     /// Sequence number, starting at 1. Only set for relayed players.
@@ -18,6 +19,8 @@ pub(crate) struct PlayerMessage {
     pub(crate) send: Option<u64>,
     /// Whether it was sent to a server that has been lost since.
     pub(crate) may_be_handled: bool,
+    /// Whether a panic has undone its hook before anybody saw that. It is counted already.
+    pub(crate) is_undone: bool,
     /// The connection that the message has come by.
     pub(crate) connection: Option<ConnectionId>,
     /// Counts the message against the sender's memory limit until the room has handled the message. `None` if the
@@ -33,7 +36,17 @@ pub(crate) struct PlayerMessage {
 impl PlayerMessage {
     pub(crate) fn new(content: PlayerInput, memory: Option<OwnedSemaphorePermit>) -> Self {
         let came = SAMPLING.begin();
-        Self { content, number: 0, send: None, may_be_handled: false, connection: None, memory, tracker: None, came }
+        Self {
+            content,
+            number: 0,
+            send: None,
+            may_be_handled: false,
+            is_undone: false,
+            connection: None,
+            memory,
+            tracker: None,
+            came,
+        }
     }
 
     pub(crate) fn numbered(self, send: Option<u64>) -> Self {
@@ -54,13 +67,19 @@ impl PlayerMessage {
         Forwarded::Message { player_id, message_type, data, text, send: self.send }
     }
 
-    /// Records the latency and acknowledges the message to the gateway.
-    pub(crate) fn set_handled(self) {
+    /// Records the latency. Returns the report for a relayed player's gateway.
+    pub(super) fn set_handled(self) -> Option<HandledReport> {
         if let Some(came) = self.came {
             metrics::histogram!("roomraft_message_seconds").record(came.elapsed());
         }
-        if let Some(tracker) = self.tracker {
-            tracker.connection.report_handled(self.number);
+        let tracker = self.tracker.filter(|tracker| !tracker.connection.has_own_queue())?;
+        Some(HandledReport { tracker, number: self.number })
+    }
+
+    /// Has the client report an undone message that gets no second try.
+    pub(super) fn give_up(&self, player: &super::Player) {
+        if let Some(number) = self.send.filter(|_| self.is_undone) {
+            player.set_uncertain(number);
         }
     }
 
@@ -75,9 +94,23 @@ impl PlayerMessage {
     }
 }
 
+/// Lets a gateway forget its messages up to this one, when it is dropped.
+#[derive(Debug)]
+pub(super) struct HandledReport {
+    tracker: Arc<Unhandled>,
+    number: u64,
+}
+
+impl Drop for HandledReport {
+    fn drop(&mut self) {
+        self.tracker.connection.report_handled(self.number);
+    }
+}
+
 /// The messages from one connection that were still unhandled when the room ended, in order.
 ///
 /// After a migration, the gateway resends them if the connection is open. Otherwise the room forwards them.
+#[derive(Debug)]
 pub(super) struct Unhandled {
     connection: Connection,
     kept: Mutex<Vec<PlayerMessage>>,
@@ -129,6 +162,8 @@ mod tests {
         }
 
         fn report_handled(&self, _: u64) {}
+
+        fn acknowledge(&self, _: crate::protocol::Acknowledgement) {}
 
         fn gateway(&self) -> &ServerId {
             &self.0

@@ -21,7 +21,7 @@ pub(crate) struct SavedPlayer {
 
 impl SavedPlayer {
     pub(crate) fn of(player: &Player, has_counts: bool) -> Self {
-        let counts = Some(player.counts()).filter(|counts| has_counts && counts.is_used);
+        let counts = Some(player.counts()).filter(|counts| has_counts && (counts.is_used || counts.rollback.is_some()));
         Self { id: player.id().clone(), seat_id: player.seat_id(), data: player.ordered_data(), counts }
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! Deadlines use the wall clock, the only clock shared with the room's next owner. A running room detects clock
 //! adjustments and shifts its relative timers to compensate.
+//!
+//! While a room has players, its relative timers count only the time in which it runs. So its saved state says when it
+//! last ran, and is renewed now and then even if nothing else changes.
 
 use std::time::Duration;
 
@@ -15,6 +18,11 @@ const TIMERS_MAX: usize = 1_000;
 const BYTES_MAX: usize = 128 * 1024;
 /// Threshold above which a jump of the wall clock counts as a clock adjustment.
 const JUMP_MS: u64 = 1_000;
+
+/// After an outage, clients wait up to this long before their next attempt.
+const RETURN_MS: u64 = 2_000;
+/// The bounds of [`SavedTimers::renewal_period`].
+const RENEWAL_MS: std::ops::RangeInclusive<u64> = 1_000..=30_000;
 
 /// The timers of one room.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -141,6 +149,30 @@ impl SavedTimers {
         Some(fired)
     }
 
+    /// How often to save that the room still runs; `None` without a relative timer. A crash adds at most this to a timer.
+    pub(crate) fn renewal_period(&self) -> Option<Duration> {
+        let shortest_ms = self.timers.iter().filter_map(Timer::length_ms).min()?;
+        Some(Duration::from_millis((shortest_ms / 10).clamp(*RENEWAL_MS.start(), *RENEWAL_MS.end())))
+    }
+
+    /// Extends the relative timers by an outage, and leaves the players the time to return from it.
+    pub(crate) fn extend(&mut self, outage_ms: u64, now_ms: u64) {
+        for timer in &mut self.timers {
+            if let Some(length_ms) = timer.length_ms() {
+                let left_ms = timer.due_ms.saturating_add(outage_ms).saturating_sub(now_ms);
+                timer.due_ms = now_ms.saturating_add(left_ms.max(outage_ms.min(RETURN_MS)).min(length_ms));
+                self.has_changed = true;
+            }
+        }
+        self.timers.sort_by_key(|timer| timer.due_ms);
+    }
+
+    /// Like [`extend`](Self::extend), for a pause of the running room.
+    pub(super) fn paused(&mut self, pause_ms: u64, now: Now) {
+        self.follow_clock(now);
+        self.extend(pause_ms, now.wall_ms);
+    }
+
     /// Whether any timer was set, has fired or was cancelled since the last call.
     pub(super) fn take_change(&mut self) -> bool {
         std::mem::take(&mut self.has_changed)
@@ -174,6 +206,14 @@ impl SavedTimers {
 }
 
 impl Timer {
+    /// `None` for a wall-clock time.
+    fn length_ms(&self) -> Option<u64> {
+        match self.kind {
+            Kind::After(ms) | Kind::Every(ms) => Some(ms),
+            Kind::At(_) => None,
+        }
+    }
+
     fn due_after_jump(&self, jump_ms: i64) -> u64 {
         if matches!(self.kind, Kind::At(_)) { self.due_ms } else { self.due_ms.saturating_add_signed(jump_ms) }
     }

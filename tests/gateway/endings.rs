@@ -461,7 +461,8 @@ async fn state_and_broadcasts_are_stored_once_for_all() {
     for end in [End::Dispose, End::KickOthers] {
         let (screen, bytes) = Box::pin(end_with_absent(100, 200_000, end)).await;
         assert_eq!((screen.state["padding"].as_str().map(str::len), screen.messages.len()), (Some(200_000), 51));
-        assert!(bytes < 200_000 + 100 * 600, "{end:?}: {bytes}");
+        // A player has a record for each of the three ranks.
+        assert!(bytes < 200_000 + 100 * 3 * 400, "{end:?}: {bytes}");
     }
 }
 

@@ -48,25 +48,26 @@ async fn oversized_fragmented_message_closes_with_1009() {
 }
 
 #[tokio::test]
-async fn packet_rate_limit_rejects_without_disconnecting() {
-    let config = GatewayConfig { packets_per_second: 1, packets_burst: 5, ..GatewayConfig::default() };
+async fn exceeding_the_packet_rate_delays_reading_and_drops_nothing() {
+    let config = GatewayConfig { packets_per_second: 20, packets_burst: 5, ..GatewayConfig::default() };
     let server = limited(config).await;
     let mut raw = Raw::to(&server).await;
-    for _ in 0..60 {
-        raw.say(json!([0, 1, "ListRooms", {}])).await;
+    let began = std::time::Instant::now();
+    for number in 0..45 {
+        raw.say(json!([9, number])).await;
     }
-    let mut refused = 0;
-    for _ in 0..60 {
-        let answer = raw.packet().await;
-        if answer[0] == json!(2) {
-            assert_eq!(code(&answer), "RATE_LIMITED");
-            refused += 1;
+    let (mut echoes, mut notices) = (Vec::new(), Vec::new());
+    while echoes.len() < 45 {
+        let packet = raw.packet().await;
+        match packet[1].as_u64() {
+            Some(number) => echoes.push(number),
+            None => notices.push(packet),
         }
     }
-    assert!((1..=55).contains(&refused), "{refused} of 60 were refused with a burst of 5");
-    let mut player = Player::connect(&address(&server)).await.expect("connected");
-    player.call("ListRooms", json!({})).await.expect("another connection has its own rate");
-    until("the rate to recover", async || player.call("ListRooms", json!({})).await).await;
+    assert_eq!(echoes, Vec::from_iter(0..45));
+    assert!(began.elapsed().as_millis() >= 2_000);
+    assert_eq!(notices[0][2]["data"]["code"], "RATE_LIMITED");
+    assert!(notices.len() > 1 && notices[1..].iter().all(|notice| notice[1] == "$busy"), "{notices:?}");
 }
 
 #[tokio::test]

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::{
     cluster::{RELAY, address, alone, limited},
-    raw::{Raw, code},
+    raw::Raw,
 };
 
 async fn connect(server: &Server, config: ClientConfig) -> (Client, Events) {
@@ -22,18 +22,6 @@ async fn connect(server: &Server, config: ClientConfig) -> (Client, Events) {
 
 fn relay() -> JoinOptions {
     JoinOptions::room_type(RELAY.parse().expect("a type"))
-}
-
-#[tokio::test]
-async fn rate_limit_sends_one_notice_and_fails_requests() {
-    let server = limited(GatewayConfig { packets_per_second: 1, packets_burst: 1, ..GatewayConfig::default() }).await;
-    let mut raw = Raw::to(&server).await;
-    for _ in 0..10 {
-        raw.say(json!([3, "RoomMessage", { "type": "chat" }])).await;
-    }
-    let notice = raw.call("Authenticate", json!({ "token": "x".repeat(5000) })).await;
-    assert_eq!(notice[2]["data"]["code"], "RATE_LIMITED", "{notice}");
-    assert_eq!(code(&raw.packet().await), "RATE_LIMITED");
 }
 
 #[tokio::test]

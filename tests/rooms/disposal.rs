@@ -12,6 +12,7 @@ use crate::fixtures::{
         serving,
     },
     probe::Script,
+    sandbox::{self, Step},
 };
 
 #[tokio::test]
@@ -184,4 +185,19 @@ async fn room_that_is_still_being_created_ends_without_hooks() {
     let (created, ()) = tokio::join!(manager.create(&room_type, Value::Null), stop);
     assert!(created.is_err());
     assert_eq!(script.journal(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn room_that_saves_and_ends_tells_its_players_although_its_removal_is_answered_late() {
+    let (backend, flaky) = flaky_backend();
+    let manager = sandbox::server(&backend, "s1", seats(2)).await;
+    let mut ann = Guest::new("ann");
+    let room_id = ann.enter(&manager).await.room_id;
+    let reply = flaky.unregistered_gate.get_or_init(|| Semaphore::new(0));
+    say(&manager, &ann, "run", json!([Step::Broadcast(json!("won")), Step::Save, Step::Dispose])).await;
+    eventually("the removal", async || record(&backend, &room_id).await.is_none()).await;
+    // The server compares its rooms with the registry several times.
+    tokio::time::sleep(std::time::Duration::from_secs(90)).await;
+    reply.add_permits(1);
+    assert_eq!(ann.next_of("$left").await["canReconnect"], false);
 }

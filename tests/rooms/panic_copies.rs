@@ -156,6 +156,16 @@ async fn busy_room_keeps_each_answered_move_and_all_older_messages() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn moves_that_wait_for_a_second_save_are_handled_again() {
+    let (_cluster, [mut ada, mut ben]) = begun::<Match, 2>(1).await;
+    for _ in 0..5 {
+        ben.say("savedMove", ()).await;
+    }
+    fails(&mut ada, "bad", 0).await;
+    assert_eq!(ask(&mut ben, "read").await, 8);
+}
+
+#[tokio::test(start_paused = true)]
 async fn move_behind_a_pending_save_is_kept() {
     let (_cluster, [mut ada, mut ben]) = begun::<Match, 2>(1).await;
     ada.say("savedMove", ()).await;

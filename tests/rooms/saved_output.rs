@@ -195,6 +195,29 @@ async fn final_output_waits_until_the_room_is_unregistered() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn server_that_loses_its_lease_after_the_removal_still_stores_the_endings() {
+    use roomraft::adapter::{Consistency, RegistryBackend};
+
+    let lab = Lab::new().await;
+    let Server { manager, flaky, .. } = Server::start(lab.flaky(), "s1", Payer("on_input", true)).await;
+    let ann = Guest::new("ann");
+    let entered = ann.enter(&manager).await;
+    let reply = close(&flaky.unregistered_gate);
+    say(&manager, &ann, "take", Value::Null).await;
+    eventually("the removal", async || record(&lab.backend(), &entered.room_id).await.is_none()).await;
+    flaky.silent.store(true, Ordering::SeqCst);
+    lab.pass(16);
+    sleep(Duration::from_secs(16)).await;
+    flaky.silent.store(false, Ordering::SeqCst);
+    reply.add_permits(1);
+    eventually("the ending", async || {
+        let registry = flaky.view(Consistency::Local).await.expect("a registry");
+        registry.records().any(|record| record.key.ends_with(b".reason"))
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn takeover_during_disposal_duplicates_no_output() {
     for is_saved in [false, true] {
         let (lab, payer) = (Lab::new().await, Payer("on_input", true));

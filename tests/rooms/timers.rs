@@ -129,21 +129,40 @@ async fn timer_deadline_survives_migration_and_crash() {
     ada.request("note", "moved").await.unwrap();
     cluster.kill(ada.server()).await;
     ada.sees(|state| state["fired"] == json!(["moved", "egg"])).await;
-    assert_eq!(began.elapsed().as_secs_f32().round().to_string(), "30");
+    assert!((30..33).contains(&began.elapsed().as_secs()), "only the takeover is added: {:?}", began.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
-async fn overdue_timers_fire_once_in_order_before_input() {
+async fn outage_extends_relative_timers_and_the_others_fire_before_input() {
     let mut cluster = TestCluster::start::<Kitchen>("kitchen", 1).await;
     let mut ada = cluster.join("ada").await;
-    for (kind, name, seconds) in [("after", "egg", 300), ("every", "stir", 70), ("at", "noon", 200)] {
+    for (kind, name, seconds) in [("after", "egg", 100), ("every", "stir", 70), ("at", "tea", 300), ("at", "noon", 200)]
+    {
         ada.request(kind, (name, seconds)).await.unwrap();
     }
+    sleep(SECOND * 20).await;
     cluster.manager(0).stop(true).await.unwrap();
     sleep(SECOND * 600).await;
     cluster.deploy::<Kitchen>(0).await;
+    let resumed = Instant::now();
     ada.request("note", "late").await.unwrap();
-    ada.sees(|state| state["fired"] == json!(["stir", "noon", "egg", "late"])).await;
+    ada.sees(|state| state["fired"] == json!(["noon", "tea", "late"])).await;
+    sleep(SECOND * 75).await;
+    ada.sees(|state| state["fired"] == json!(["noon", "tea", "late", "stir", "egg"])).await;
+    assert!((79..=81).contains(&resumed.elapsed().as_secs()), "{:?}", resumed.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn crash_of_a_quiet_room_adds_at_most_a_tenth_of_its_timer() {
+    let mut cluster = TestCluster::start::<Kitchen>("kitchen", 3).await;
+    let mut ada = cluster.join("ada").await;
+    ada.request("after", ("egg", 100)).await.unwrap();
+    sleep(SECOND * 95).await;
+    cluster.kill(ada.server()).await;
+    ada.request("note", "in time").await.unwrap();
+    let resumed = Instant::now();
+    ada.sees(|state| state["fired"] == json!(["in time", "egg"])).await;
+    assert!((4..=15).contains(&resumed.elapsed().as_secs()), "{:?}", resumed.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

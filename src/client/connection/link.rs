@@ -15,7 +15,7 @@ use crate::{
         message::Message,
         net::{Arrival, Closure, FromRoom, Recent, Wire, WireOptions},
     },
-    protocol::{Packet, call, encode_heartbeat, message},
+    protocol::{Acknowledgement, Packet, call, encode_heartbeat, message},
 };
 
 /// The kind of the short packet of a step.
@@ -30,8 +30,8 @@ pub(in crate::client) enum Heard {
     Opened,
     /// An [`Answer`] is ready. It must be read before the messages that follow it.
     Answer,
-    /// A heartbeat's echo, with the number of the last message that the room has handled.
-    Echo(Option<u64>),
+    /// A heartbeat's echo.
+    Echo(Acknowledgement),
     Room(Box<FromRoom>),
     Recent(Box<Recent>),
     Binary(Bytes),
@@ -272,10 +272,10 @@ impl Link {
                 self.answer(&id, Err(ClientError::Refused { code, message }))
             }
             Arrival::Packet(Packet::Message { name, data }) => self.take_notice(name, data, turn),
-            Arrival::Echo { number, handled } => {
+            Arrival::Echo { number, acknowledgement } => {
                 let count = self.heartbeat.on_reply(turn.now, number);
                 self.confirm(count);
-                Some(Heard::Echo(handled))
+                Some(Heard::Echo(acknowledgement))
             }
             Arrival::Packet(Packet::Request { .. } | Packet::Heartbeat) => None,
         }

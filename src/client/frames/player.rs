@@ -121,7 +121,7 @@ impl Player {
         } else if self.session.seat.as_ref().is_some_and(|seat| seat.session_token.is_empty()) {
             request.fail("spectators cannot make requests");
         } else {
-            self.session.requests.add(request);
+            self.session.request(request);
             self.waker.wake_by_ref();
         }
     }

@@ -14,7 +14,7 @@ use serde_json::{Value, value::RawValue};
 
 use super::{ClientConfig, error::refusal_text, exceeded::Exceeded, message::Message};
 use crate::protocol::{
-    MessageId, Packet, StateUpdate, heartbeat_number,
+    Acknowledgement, MessageId, Packet, StateUpdate, heartbeat_number,
     message::{RECENT, ROOM_MESSAGE},
     refusal_reason,
 };
@@ -66,8 +66,7 @@ pub(super) enum Arrival {
     /// A heartbeat's echo.
     Echo {
         number: Option<i64>,
-        /// The number of the last message that the room has handled.
-        handled: Option<u64>,
+        acknowledgement: Acknowledgement,
     },
     Binary(Bytes),
     /// A text that is no packet, and why.
@@ -119,6 +118,8 @@ struct RoomContent {
     patch: bool,
     #[serde(default)]
     nulls: Vec<Vec<String>>,
+    #[serde(default)]
+    late: bool,
     n: Option<u64>,
     run: Option<Arc<str>>,
 }
@@ -147,8 +148,9 @@ impl WireEvent {
                 Some(Self(Arrival::Packet(Packet::Error { id, code, message })))
             }
             Ok(Packet::Heartbeat) => {
-                let handled = serde_json::from_str::<Value>(text).ok().and_then(|echo| echo[2].as_u64());
-                Some(Self(Arrival::Echo { number: heartbeat_number(text.as_bytes()), handled }))
+                let echo: Value = serde_json::from_str(text).unwrap_or_default();
+                let acknowledgement = Acknowledgement::read(&echo[2], &echo[3]);
+                Some(Self(Arrival::Echo { number: heartbeat_number(text.as_bytes()), acknowledgement }))
             }
             Ok(packet) => Some(Self(Arrival::Packet(packet))),
             // Later versions add kinds of packets.
@@ -174,14 +176,16 @@ impl WireEvent {
 }
 
 impl From<RoomContent> for FromRoom {
-    fn from(RoomContent { name, data, whole, patch, nulls, n, run }: RoomContent) -> Self {
+    fn from(RoomContent { name, data, whole, patch, nulls, late, n, run }: RoomContent) -> Self {
         let update = match (whole, patch) {
             (true, _) => StateUpdate::Whole,
             (_, true) => StateUpdate::Patch { nulls },
             _ => StateUpdate::Fields,
         };
         let id = n.zip(run).map(|(n, run)| MessageId { n, run });
-        Self { message: Message::of_text(name, data), update, id }
+        let mut message = Message::of_text(name, data);
+        message.is_late = late;
+        Self { message, update, id }
     }
 }
 

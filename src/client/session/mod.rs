@@ -2,6 +2,7 @@
 
 mod numbered;
 mod outbox;
+mod probe;
 pub(super) mod requests;
 
 use std::{collections::VecDeque, mem, time::Duration};
@@ -28,8 +29,8 @@ use super::{
 };
 use crate::{
     protocol::{
-        COUNTS, JoinRoomOutput, LAST_SEND, PLAYER_DATA, REMEMBERS, SeenMessages, StateUpdate, WANTS_ADDRESSES,
-        WANTS_LIST_SHIFTS, WANTS_REASONS, call, message,
+        Acknowledgement, COUNTS, HANDLED, JoinRoomOutput, LAST_SEND, PLAYER_DATA, REMEMBERS, SeenMessages, StateUpdate,
+        UNCERTAIN_SENDS, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, message,
     },
     state::Compact,
 };
@@ -114,6 +115,7 @@ pub(super) struct Session {
     restored_epoch: Option<u64>,
     relayed_past: Option<Offered>,
     seen: SeenMessages,
+    probe: Option<Box<probe::Probe>>,
 }
 
 impl Session {
@@ -134,6 +136,7 @@ impl Session {
             restored_epoch: None,
             relayed_past: None,
             seen: SeenMessages::default(),
+            probe: None,
         }
     }
 
@@ -160,7 +163,16 @@ impl Session {
 
     /// Sends a message, or keeps it for the next connection.
     pub(super) fn send(&mut self, message: Message) -> Result<(), ClientError> {
-        self.outbox.send(message, self.connection.link().filter(|_| !self.has_ended))
+        let mut link = self.connection.link().filter(|_| !self.has_ended);
+        if let Some(link) = &mut link {
+            self.requests.send_before(u64::MAX, link);
+        }
+        self.outbox.send(message, link)
+    }
+
+    /// The request leaves with the next poll, or before the next message.
+    pub(super) fn request(&mut self, request: requests::RoomRequest) {
+        self.requests.add(request, self.outbox.position());
     }
 
     /// Steps are not kept for the next connection.
@@ -231,6 +243,9 @@ impl Session {
 
     pub(super) fn poll(&mut self, turn: &Turn<'_>) -> Option<Report> {
         while self.reports.is_empty() {
+            if self.has_found_other_server(turn) {
+                break;
+            }
             let is_in_room = self.is_in_room();
             self.requests.poll(self.connection.link().filter(|_| is_in_room), turn);
             match &mut self.connection {
@@ -251,6 +266,16 @@ impl Session {
             }
         }
         self.reports.pop_front()
+    }
+
+    /// Reconnects once the probe has found a server that takes players.
+    fn has_found_other_server(&mut self, turn: &Turn<'_>) -> bool {
+        let Some(is_ready) = self.probe.as_mut().and_then(|probe| probe.poll(turn)) else { return false };
+        let Some(probe) = self.probe.take().filter(|_| is_ready && self.is_in_room()) else { return false };
+        self.lose(turn);
+        turn.context.memory.lock().addresses.on_connected(probe.url());
+        self.search().into_iter().for_each(|search| search.prefer(probe.url()));
+        true
     }
 
     fn on_news(&mut self, news: News, turn: &Turn<'_>) {
@@ -280,9 +305,11 @@ impl Session {
         self.report_uncertain(uncertain);
         if is_found && let Connection::Open(link) = &mut self.connection {
             link.set_patience(self.patience);
-            let refused = if self.has_ended { Vec::new() } else { self.outbox.flush(link) };
-            self.reports.extend(refused.iter().map(|error| Report::Exceeded(error.to_string())));
             self.requests.repeat_now();
+            if !self.has_ended {
+                let refused = self.outbox.flush(link, |number, link| self.requests.send_before(number, link));
+                self.reports.extend(refused.iter().map(|error| Report::Exceeded(error.to_string())));
+            }
         }
     }
 
@@ -307,11 +334,7 @@ impl Session {
         match heard {
             Heard::Opened => {}
             Heard::Answer => self.reports.push_back(Report::Answer),
-            Heard::Echo(handled) => {
-                let unconfirmed_count = self.link().map_or(0, |link| link.unconfirmed_count());
-                let uncertain = self.outbox.on_echo(handled, unconfirmed_count);
-                self.report_uncertain(uncertain);
-            }
+            Heard::Echo(acknowledgement) => self.acknowledge(acknowledgement),
             Heard::Room(message) => self.on_message(message, turn),
             Heard::Recent(recent) => self.on_recent(*recent, turn),
             Heard::Binary(data) => {
@@ -326,11 +349,18 @@ impl Session {
         }
     }
 
+    fn acknowledge(&mut self, acknowledgement: Acknowledgement) {
+        let unconfirmed_count = self.link().map_or(0, |link| link.unconfirmed_count());
+        let uncertain = self.outbox.acknowledge(acknowledgement, unconfirmed_count);
+        self.report_uncertain(uncertain);
+    }
+
     fn on_recent(&mut self, recent: Recent, turn: &Turn<'_>) {
         let is_spectator = self.seat.as_ref().is_some_and(|seat| seat.session_token.is_empty());
         let missed = || FromRoom { message: Message::missed(), update: StateUpdate::Fields, id: None };
         let has_gap = self.seen.catch_up(recent.dropped, [recent.binary, recent.plain], is_spectator);
-        for from_room in has_gap.then(missed).into_iter().chain(recent.messages) {
+        for mut from_room in has_gap.then(missed).into_iter().chain(recent.messages) {
+            from_room.message.is_late = from_room.message.message_type() != message::MISSED;
             self.on_message(Box::new(from_room), turn);
         }
     }
@@ -363,6 +393,13 @@ impl Session {
     fn on_notice(&mut self, name: String, data: Value, turn: &Turn<'_>) {
         match name.as_str() {
             message::REDIRECT => return self.follow(&data, turn),
+            message::CUT_OFF => {
+                self.probe = self.link().map(|link| Box::new(probe::Probe::start(link.url(), turn)));
+                return;
+            }
+            message::UNCERTAIN if data.get(HANDLED).is_some() => {
+                return self.acknowledge(Acknowledgement::read(&data[HANDLED], &data[UNCERTAIN_SENDS]));
+            }
             message::UNCERTAIN => {
                 let messages = serde_json::from_str(&data["messages"].to_string()).unwrap_or_default();
                 return self.report_uncertain(without_repeated(messages));
@@ -436,6 +473,7 @@ impl Session {
 
     /// Returns the messages that may not have arrived, and will not be repeated.
     pub(super) fn disconnect(&mut self) -> Vec<Message> {
+        self.probe = None;
         let Connection::Open(link) = mem::replace(&mut self.connection, Connection::None) else { return Vec::new() };
         self.outbox.on_closed(*link)
     }

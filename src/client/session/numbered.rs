@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::client::{ClientError, connection::link::Link, message::Message};
+use crate::protocol::{Acknowledgement, SendRange};
 
 /// How many are repeated after a lost connection. With the queue, they must fit into a burst of the server's rate
 /// limit.
@@ -25,28 +26,39 @@ impl NumberedSends {
         Ok(())
     }
 
-    /// Sends all that are kept. Returns why some could not be sent.
-    pub(super) fn repeat(&mut self, link: &mut Link) -> Vec<ClientError> {
+    /// Sends all that are kept, and first calls `before` with the number of each. Returns why some could not be sent.
+    pub(super) fn repeat(&mut self, link: &mut Link, mut before: impl FnMut(u64, &mut Link)) -> Vec<ClientError> {
         self.bytes = 0;
-        let kept = std::mem::take(&mut self.kept);
-        kept.into_iter().filter_map(|(number, message)| self.transmit(number, message, link).err()).collect()
+        let mut refused = Vec::new();
+        for (number, message) in std::mem::take(&mut self.kept) {
+            before(number, link);
+            refused.extend(self.transmit(number, message, link).err());
+        }
+        refused
     }
 
-    pub(super) fn acknowledge(&mut self, handled: u64) {
-        while self.kept.front().is_some_and(|(number, _)| *number <= handled) {
+    /// Returns the messages that are uncertain.
+    pub(super) fn acknowledge(&mut self, Acknowledgement { handled, uncertain }: Acknowledgement) -> Vec<Message> {
+        let mut given_up = Vec::new();
+        if let Some(SendRange(first, last)) = uncertain.filter(|range| range.0 <= range.1) {
+            let start = self.kept.partition_point(|(number, _)| *number < first);
+            let end = self.kept.partition_point(|(number, _)| *number <= last);
+            given_up.extend(self.kept.drain(start..end).map(|(_, message)| message));
+            self.bytes -= given_up.iter().map(Message::bytes).sum::<usize>();
+        }
+        while self.kept.front().is_some_and(|(number, _)| Some(*number) <= handled) {
             self.pop();
         }
+        given_up
     }
 
-    /// Takes `handled` from the answer to a join or reconnect. Returns the messages of which the room cannot say
-    /// whether it has handled them.
-    pub(super) fn on_seated(&mut self, handled: Option<u64>) -> Vec<Message> {
-        if let Some(handled) = handled.filter(|handled| *handled <= self.last_number) {
-            self.acknowledge(handled);
-            return Vec::new();
+    /// Takes the answer to a join or reconnect. Returns the messages that are uncertain.
+    pub(super) fn on_seated(&mut self, acknowledgement: Acknowledgement) -> Vec<Message> {
+        if acknowledgement.handled.is_some_and(|handled| handled <= self.last_number) {
+            return self.acknowledge(acknowledgement);
         }
         // With a higher number, another client has used the seat, and perhaps the same numbers.
-        self.last_number = handled.unwrap_or(self.last_number);
+        self.last_number = acknowledgement.handled.unwrap_or(self.last_number);
         self.give_up(0)
     }
 

@@ -8,7 +8,7 @@ use super::numbered::{KEPT_MAX, NumberedSends, REPEATED_MAX};
 use crate::{
     client::{ClientError, connection::link::Link, message::Message},
     protocol::{
-        HANDLED,
+        Acknowledgement, HANDLED, UNCERTAIN_SENDS,
         message::{REQUEST, STEP},
     },
 };
@@ -53,19 +53,28 @@ impl Outbox {
     /// Takes the answer to a join or reconnect.
     pub(super) fn on_seated(&mut self, output: &Value) -> Vec<Message> {
         self.is_counted = output.get(HANDLED).is_some() && output["ended"] != true;
-        self.numbered.on_seated(output[HANDLED].as_u64())
+        self.numbered.on_seated(Acknowledgement::read(&output[HANDLED], &output[UNCERTAIN_SENDS]))
     }
 
-    /// Sends what the room lacks. Returns why some messages could not be sent.
-    pub(super) fn flush(&mut self, link: &mut Link) -> Vec<ClientError> {
-        let mut refused = self.numbered.repeat(link);
-        refused.extend(self.take_queue().into_iter().filter_map(|message| self.send(message, Some(link)).err()));
+    /// The number that the latest message has, or will get.
+    pub(super) fn position(&self) -> u64 {
+        self.numbered.last_number + self.queue.len() as u64
+    }
+
+    /// Sends what the room lacks, and first calls `before` with the number of each. Returns why some could not be sent.
+    pub(super) fn flush(&mut self, link: &mut Link, mut before: impl FnMut(u64, &mut Link)) -> Vec<ClientError> {
+        let mut refused = self.numbered.repeat(link, &mut before);
+        for (number, message) in (self.numbered.last_number + 1..).zip(self.take_queue()) {
+            before(number, link);
+            refused.extend(self.send(message, Some(link)).err());
+        }
         refused
     }
 
-    pub(super) fn on_echo(&mut self, handled: Option<u64>, unconfirmed_count: usize) -> Vec<Message> {
-        self.numbered.acknowledge(handled.unwrap_or(0));
-        self.numbered.trim(KEPT_MAX, unconfirmed_count)
+    pub(super) fn acknowledge(&mut self, acknowledgement: Acknowledgement, unconfirmed_count: usize) -> Vec<Message> {
+        let mut uncertain = self.numbered.acknowledge(acknowledgement);
+        uncertain.extend(self.numbered.trim(KEPT_MAX, unconfirmed_count));
+        uncertain
     }
 
     pub(super) fn on_closed(&mut self, link: Link) -> Vec<Message> {

@@ -56,8 +56,24 @@ pub(in crate::client) struct Requests {
     /// Tells these ids from those of an earlier client on the same seat.
     client: String,
     last_id: u64,
-    /// Pending requests by id, each with its next send time.
-    pending: BTreeMap<u64, (RoomRequest, Duration)>,
+    pending: BTreeMap<u64, Pending>,
+}
+
+#[derive(Debug)]
+struct Pending {
+    request: RoomRequest,
+    /// The number of the send that the game has made before it.
+    after: u64,
+    due: Due,
+}
+
+/// When a request is sent next.
+#[derive(Debug, PartialEq)]
+enum Due {
+    Now,
+    /// This long after the next poll.
+    In(Duration),
+    At(Duration),
 }
 
 impl Requests {
@@ -69,17 +85,17 @@ impl Requests {
         self.pending.is_empty()
     }
 
-    pub(in crate::client) fn add(&mut self, request: RoomRequest) {
-        self.pending.retain(|_, (request, _)| request.is_wanted());
+    pub(super) fn add(&mut self, request: RoomRequest, after: u64) {
+        self.pending.retain(|_, pending| pending.request.is_wanted());
         if self.pending.len() >= PENDING_MAX {
             return request.fail(&format!("{PENDING_MAX} requests are unanswered already"));
         }
         self.last_id += 1;
-        self.pending.insert(self.last_id, (request, Duration::ZERO));
+        self.pending.insert(self.last_id, Pending { request, after, due: Due::Now });
     }
 
     pub(in crate::client) fn fail_all(&mut self, cause: &ClientError) {
-        while let Some((_, (request, _))) = self.pending.pop_first() {
+        while let Some((_, Pending { request, .. })) = self.pending.pop_first() {
             request.fail(&cause.to_string());
         }
     }
@@ -87,11 +103,11 @@ impl Requests {
     /// Takes the content of a `$response`. Returns who waits for it, and the outcome.
     pub(super) fn receive(&mut self, response: Value) -> Option<(Reply, Result<Value, RequestError>)> {
         let id = response["id"].as_u64().filter(|_| response["client"] == self.client.as_str())?;
-        Some((self.pending.remove(&id)?.0.reply, read_response(response)))
+        Some((self.pending.remove(&id)?.request.reply, read_response(response)))
     }
 
     pub(super) fn repeat_now(&mut self) {
-        self.pending.values_mut().for_each(|(_, due)| *due = Duration::ZERO);
+        self.pending.values_mut().for_each(|pending| pending.due = Due::Now);
     }
 
     /// Ends the requests whose time is over, and sends those that are due, in the order of their ids.
@@ -100,16 +116,33 @@ impl Requests {
             return;
         }
         let is_transferring = link.as_ref().is_some_and(|link| link.is_transferring());
-        let is_over = |_: &u64, (request, _): &mut (RoomRequest, _)| {
+        let is_over = |_: &u64, Pending { request, .. }: &mut Pending| {
             !request.is_wanted() || request.timeout.as_mut().is_some_and(|time| time.is_over(turn, is_transferring))
         };
-        for (_, (request, _)) in self.pending.extract_if(.., is_over) {
+        for (_, Pending { request, .. }) in self.pending.extract_if(.., is_over) {
             request.fail("no answer in time");
         }
         let Some(link) = link else { return };
+        for Pending { due, .. } in self.pending.values_mut() {
+            if matches!(due, Due::At(time) if turn.is_due(*time) && !is_transferring) {
+                *due = Due::Now;
+            }
+        }
+        self.send_before(u64::MAX, link);
+        for Pending { due, .. } in self.pending.values_mut() {
+            if let Due::In(wait) = *due {
+                let time = turn.after(wait);
+                turn.is_due(time);
+                *due = Due::At(time);
+            }
+        }
+    }
+
+    /// Sends the due requests that the game has made before the send with this number.
+    pub(super) fn send_before(&mut self, number: u64, link: &mut Link) {
         let Some(&oldest) = self.pending.keys().next() else { return };
-        let is_due = |_: &u64, (_, due): &mut (_, Duration)| due.is_zero() || (turn.is_due(*due) && !is_transferring);
-        for (id, (request, _)) in self.pending.extract_if(.., is_due).collect::<Vec<_>>() {
+        let is_due = |_: &u64, pending: &mut Pending| pending.due == Due::Now && pending.after < number;
+        for (id, Pending { request, after, .. }) in self.pending.extract_if(.., is_due).collect::<Vec<_>>() {
             let content = Content { client: &self.client, id, oldest, message: &request.message };
             let content = Message::new(message::REQUEST, &content);
             let upload = Duration::from_secs((content.bytes() / BYTES_PER_SECOND) as u64);
@@ -118,9 +151,7 @@ impl Requests {
             } else if *request.was_sent.get_or_init(|| true) {
                 // If the connection takes no more, the next repetition sends it.
                 let _ = link.send(&content, None);
-                let due = turn.after(REPEAT_AFTER + upload);
-                turn.is_due(due);
-                self.pending.insert(id, (request, due));
+                self.pending.insert(id, Pending { request, after, due: Due::In(REPEAT_AFTER + upload) });
             }
         }
     }

@@ -19,7 +19,7 @@ use crate::{
     protocol::message::MISSED,
     room::{
         Connection, DisconnectCause, Effect, HostedRoom, Outgoing, Player, Problem, Received, ReliableTypes,
-        RoomContext, RoomError, RoomHooks, SavedPlayer, SendQueue, SharedValues, Stage, connect, last_messages,
+        RoomContext, RoomError, RoomHooks, SavedPlayer, SendQueue, SharedValues, Stage, connect, left_message,
     },
 };
 
@@ -579,7 +579,7 @@ impl<R: Room> TestRoom<R> {
         let Some(player) = ctx.player(id) else { return };
         let [state, own] = [None, Some(&player)].map(|of| self.hosted.last_view(ctx, of));
         let views = state.packet().into_iter().chain(own.packet()).filter(|_| own.received != Received::Nothing);
-        let (recent, left) = last_messages(&player, reason);
+        let (recent, left) = (player.last_recent().unless_empty(), left_message(player.room_id(), reason, false));
         if player.connected() {
             for packet in views.chain([&left]) {
                 player.send_outgoing(packet);

@@ -49,7 +49,7 @@ pub(super) fn price(call: &Call) -> Option<(&CallId, u32)> {
         // A reconnect is free if it succeeds. Still check the budget, because a client could guess room ids with forged
         // session tokens.
         Call::Reconnect { id, .. } => Some((id, 0)),
-        Call::Leave { .. } | Call::LeaveQueue { .. } | Call::RoomMessage(..) => None,
+        Call::Leave { .. } | Call::LeaveQueue { .. } | Call::CheckServer { .. } | Call::RoomMessage(..) => None,
     }
 }
 

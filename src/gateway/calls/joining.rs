@@ -324,9 +324,9 @@ impl Caller {
             .flatten()
             .map(Into::into);
         let EntryExtras { counts, remembers, last_send, .. } = *extras;
-        self.connection.set_arrival(Arrival { counts, remembers, last_send, player_data });
+        self.connection.set_arrival(Arrival { counts, remembers, last_send, player_data, is_automatic: false });
         self.connection.set_reads_list_shifts(extras.list_shifts);
-        self.connection.set_handled_sends(None);
+        self.connection.reset_sends();
     }
 
     fn responder(&self, id: CallId) -> Responder {

@@ -152,6 +152,9 @@ impl Caller {
                 Err(failure) => self.fail_adapter(id, &failure),
             },
             Call::FindMatch { id, input, .. } => self.find_match(id, input.into_inner()).await,
+            Call::CheckServer { id } => {
+                send(&self.connection, &id.response(json!({ "ready": self.shared.manager.is_serving() })));
+            }
             Call::LeaveQueue { id } => self.leave_queue(id),
             Call::Authenticate { id, input } => self.authenticate(id, &input).await,
             Call::RoomMessage(message, send) => {

@@ -9,11 +9,12 @@ use tokio::time::{sleep, timeout};
 use super::{Caller, route::Route, seat::Seat};
 use crate::{
     model::ServerId,
+    protocol::{Acknowledgement, SendRange, message::UNCERTAIN},
     registry::MOVE_GRACE_MS,
     relay::RelayHost,
     room::{
-        Arrival, Connection, Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, JoinedRoom, PlayerMessage,
-        SeatEnd, left_message, uncertain_message,
+        Arrival, Connection, Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, JoinedRoom, Outgoing,
+        PlayerMessage, SeatEnd, left_message,
     },
 };
 
@@ -52,9 +53,11 @@ impl Caller {
         connection.defer_disconnect();
         let last_doubtful =
             unhandled.iter().filter(|message| message.may_be_handled).filter_map(|message| message.send).max();
-        let last_send = last_doubtful.or(connection.handled_sends()).unwrap_or(former.arrival.last_send);
-        connection.set_arrival(Arrival { last_send, ..former.arrival.clone().returning() });
-        connection.set_handled_sends(None);
+        let (told, taken_send) = connection.reset_sends();
+        let last_send =
+            last_doubtful.unwrap_or(0).max(taken_send).max(former.arrival.last_send).max(told.handled.unwrap_or(0));
+        let told = Acknowledgement { handled: told.handled.or(Some(former.arrival.last_send)), ..told };
+        connection.set_arrival(Arrival { last_send, is_automatic: true, ..former.arrival.clone().returning() });
         // The player may disconnect while the gateway is reconnecting to the room. Give the reconnect attempt time to
         // finish, and only then forward the player's unhandled messages. In the opposite order, a successful reconnect
         // would make the room's new owner drop the forwarded messages.
@@ -80,7 +83,7 @@ impl Caller {
         match found {
             Ok(Ok(())) => {
                 if let Some(seat) = &mut self.seat {
-                    seat.resend(report_uncertain(&connection, unhandled), &manager).await;
+                    seat.resend(report_uncertain(&connection, told, unhandled), &manager).await;
                 }
                 self.kick_if_banned().await;
             }
@@ -130,14 +133,25 @@ impl Caller {
     }
 }
 
-/// Tells the player of the sends that a lost server may have handled, unless the room knows which. Returns the others.
-fn report_uncertain(connection: &Connection, unhandled: Vec<PlayerMessage>) -> Vec<PlayerMessage> {
-    let is_counted = connection.handled_sends().is_some();
-    let (uncertain, rest): (Vec<_>, _) = unhandled.into_iter().partition(|one| one.may_be_handled && !is_counted);
-    if let Some(last) = uncertain.last() {
-        connection.send(uncertain_message(uncertain.iter().map(|message| &message.content)));
-        // The client must not report them again.
-        connection.set_handled_sends(last.send);
+/// Tells the player of the sends that a lost server may have handled, unless the room knows which. `told` is the last
+/// acknowledgement of that server. Returns the messages for the room.
+fn report_uncertain(
+    connection: &Connection,
+    told: Acknowledgement,
+    unhandled: Vec<PlayerMessage>,
+) -> Vec<PlayerMessage> {
+    let Arrival { counts, last_send, .. } = connection.arrival();
+    if !counts || connection.acknowledgement().handled.is_some() {
+        connection.add_acknowledgement(Acknowledgement { handled: None, ..told });
+        return unhandled;
     }
+    let (doubtful, rest): (Vec<_>, _) = unhandled.into_iter().partition(|one| one.may_be_handled && one.send.is_some());
+    let unacknowledged = SendRange::after(told.handled.unwrap_or(0), last_send);
+    let uncertain = SendRange::merged(told.uncertain, unacknowledged);
+    if unacknowledged.is_some() {
+        let messages: Vec<_> = doubtful.into_iter().map(|message| message.content).collect();
+        connection.send(Outgoing::message(UNCERTAIN, Acknowledgement { uncertain, ..told }.notice(&messages)));
+    }
+    connection.add_acknowledgement(Acknowledgement { handled: Some(last_send), uncertain });
     rest
 }

@@ -1,10 +1,9 @@
 //! One player's WebSocket: the byte stream, packet parsing and rate limits.
 
 pub(super) mod backlog;
-mod byte_rate;
 pub(super) mod close_reason;
-mod packet_rate;
 pub(super) mod packets;
+mod read_rate;
 pub(super) mod reader;
 pub(super) mod state;
 pub(super) mod stream;

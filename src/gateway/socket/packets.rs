@@ -64,6 +64,9 @@ pub(in crate::gateway) enum Call {
         input: Box<Public<FindMatchInput>>,
         wants_addresses: bool,
     },
+    CheckServer {
+        id: CallId,
+    },
     LeaveQueue {
         id: CallId,
     },
@@ -235,6 +238,7 @@ fn parse_call(packet: &[u8], id: Value, name: &str, mut input: Value) -> Result<
         call::WATCH_ROOMS => Call::WatchRooms { input: parse_public(&id, &mut input)?, id, wants_addresses },
         call::GET_ROOM_INFO => Call::Info { input: parse_public(&id, &mut input)?, id },
         call::FIND_MATCH => Call::FindMatch { input: Box::new(parse_public(&id, &mut input)?), id, wants_addresses },
+        call::CHECK_SERVER => Call::CheckServer { id },
         call::LEAVE_QUEUE => Call::LeaveQueue { id },
         call::AUTHENTICATE => Call::Authenticate { input: parse(&id, &mut input)?, id },
         unknown => {

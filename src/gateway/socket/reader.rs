@@ -7,28 +7,28 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::stream::SplitStream;
+use futures_util::{FutureExt, stream::SplitStream};
 use metrics::counter;
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio::{
     sync::{Semaphore, mpsc},
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, sleep_until, timeout_at},
 };
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{
     PlayerSocket,
-    byte_rate::ByteRate,
     close_reason::CloseReason,
-    packet_rate::PacketRate,
-    packets::{Action, Call, Sorter},
+    packets::{Action, Call, Sorter, error_message},
+    read_rate::{Pause, ReadRate},
     state::{ConnectionState, Waiting, send},
     stream::BEFORE_LEFT,
     transfer::{Incoming, busy},
 };
 use crate::{
     gateway::shared::Shared,
-    protocol::{MESSAGE_BYTES_MAX, Packet, check_message, encode_echo, heartbeat_number, message},
+    protocol::{ErrorCode, MESSAGE_BYTES_MAX, Packet, check_message, encode_echo, heartbeat_number, message},
     room::{Connection, Outgoing, PROOF_MAX, write_after},
 };
 
@@ -40,6 +40,9 @@ const VALUE_BYTES: usize = 320;
 /// Interval of `$busy` messages while reading is paused. Clients disconnect after 3 s of silence.
 const BUSY_EVERY: Duration = Duration::from_secs(1);
 
+/// Packets beyond the rate that are closer than this form one burst. At the lowest rate they are a second apart.
+const BURST_GAP: Duration = Duration::from_secs(2);
+
 /// The reading side of a connection.
 pub(in crate::gateway) struct Reader {
     shared: Arc<Shared>,
@@ -47,8 +50,11 @@ pub(in crate::gateway) struct Reader {
     calls: mpsc::Sender<Waiting>,
     state: Arc<ConnectionState>,
     sorter: Sorter,
-    packet_rate: PacketRate,
-    byte_rate: ByteRate,
+    rate: ReadRate,
+    /// When the packet rate was last exceeded.
+    slowed_at: Option<Instant>,
+    /// The end of the last pause, and when the client was last told of the pauses that led up to it.
+    paused: Mutex<Option<(Instant, Instant)>>,
     memory: Arc<Semaphore>,
     /// When the player has answered the ping that precedes a `$left`.
     reached_left: Option<Instant>,
@@ -73,10 +79,20 @@ impl Reader {
         state: Arc<ConnectionState>,
     ) -> Self {
         let sorter = Sorter::new(shared.config.malformed_max);
-        let packet_rate = PacketRate::new(&shared.config);
-        let byte_rate = ByteRate::new(&shared.config);
+        let rate = ReadRate::new(&shared.config);
         let memory = Arc::new(Semaphore::new(WAITING_BYTES_MAX));
-        Self { shared, connection, calls, state, sorter, packet_rate, byte_rate, memory, reached_left: None }
+        Self {
+            shared,
+            connection,
+            calls,
+            state,
+            sorter,
+            rate,
+            slowed_at: None,
+            paused: Mutex::default(),
+            memory,
+            reached_left: None,
+        }
     }
 
     /// Reads until the player's side of the connection ends.
@@ -108,8 +124,8 @@ impl Reader {
                 // Ignore input after the server has closed the connection: the player may have reconnected already.
                 continue;
             }
-            let pause = self.byte_rate.take(bytes.len(), now);
-            let next = self.take(&bytes, now);
+            let pause = self.rate.take(bytes.len(), now);
+            let next = self.take(&bytes);
             // Free the raw text before waiting for queue space.
             drop(bytes);
             let end = match next {
@@ -120,7 +136,10 @@ impl Reader {
             if let Some(end) = end {
                 break end;
             }
-            if let Some(until) = pause {
+            if let Some(Pause { until, is_for_packets }) = pause {
+                if is_for_packets {
+                    self.warn_of_rate(now);
+                }
                 self.without_reading(sleep_until(until)).await;
             }
         };
@@ -129,36 +148,46 @@ impl Reader {
         end
     }
 
-    /// Pauses reading until `awaited` completes, and keeps both sides from timing out meanwhile.
+    /// Tells the game's author of the delay, once for each burst.
+    fn warn_of_rate(&mut self, now: Instant) {
+        counter!("roomraft_gateway_packets_delayed_total").increment(1);
+        if self.slowed_at.replace(now).is_none_or(|last| now - last > BURST_GAP) {
+            let (rate, burst) = (self.shared.config.packets_per_second, self.shared.config.packets_burst);
+            let message = format!("too many packets, at most {rate} a second and {burst} at once: the rest is delayed");
+            let code = ErrorCode::RateLimited.name();
+            send(&self.connection, &error_message(&json!({ "message": message, "code": code })));
+        }
+    }
+
+    /// Pauses reading until `awaited` completes, and keeps both sides from timing out meanwhile. A client's heartbeats
+    /// wait behind its other packets, so many short pauses count as one.
     async fn without_reading<T>(&self, awaited: impl Future<Output = T>) -> T {
-        *self.state.heard.lock() = None;
         let mut awaited = pin!(awaited);
+        if let Some(found) = awaited.as_mut().now_or_never() {
+            return found;
+        }
+        *self.state.heard.lock() = None;
+        let now = Instant::now();
+        let recent = self.paused.lock().filter(|(ended, _)| now - *ended < BUSY_EVERY);
+        let mut told_at = recent.map_or(now, |(_, told_at)| told_at);
         let found = loop {
-            match timeout(BUSY_EVERY, &mut awaited).await {
-                Ok(found) => break found,
-                Err(_) => _ = self.connection.send(busy(json!({}))),
+            if let Ok(found) = timeout_at(told_at + BUSY_EVERY, &mut awaited).await {
+                break found;
             }
+            self.connection.send(busy(json!({})));
+            told_at = Instant::now();
             // `probe_liveness` may be waiting for a pong, but no pong can arrive while reading is paused. Wake the
             // probe to avoid a deadlock.
             self.state.answered.notify_waiters();
         };
+        *self.paused.lock() = Some((Instant::now(), told_at));
         self.state.hear(Instant::now());
         found
     }
 
     /// Handles one packet as far as that needs no waiting.
-    fn take(&mut self, bytes: &[u8], now: Instant) -> Next {
+    fn take(&mut self, bytes: &[u8]) -> Next {
         self.shared.messages.increment(1);
-        if !self.packet_rate.admit(now) {
-            let refusal = self.packet_rate.refusal(bytes, now);
-            if !matches!(refusal, Some(Packet::Error { .. })) {
-                count_dropped("rate");
-            }
-            if let Some(refusal) = refusal {
-                send(&self.connection, &refusal);
-            }
-            return Next::Read;
-        }
         let shape = check_message(bytes);
         let action = match &shape {
             Ok(_) => self.sorter.sort(bytes),
@@ -172,7 +201,7 @@ impl Reader {
                 self.connection.send(busy(json!({})));
             }
             Action::Reply(Packet::Heartbeat) => {
-                let echo = encode_echo(heartbeat_number(bytes), self.connection.handled_sends());
+                let echo = encode_echo(heartbeat_number(bytes), self.connection.acknowledgement());
                 write_after(|| self.connection.send(Outgoing::Text(echo.into())));
             }
             Action::Reply(packet) => {

@@ -154,6 +154,17 @@ impl Hosting {
         // A room that is moving to another server checks its record itself.
         let running = self.table.room(&room.room_id).filter(|running| !running.core().is_moving());
         if !own && let Some(running) = running.filter(|running| running.epoch() == room.epoch) {
+            // A room that ends removes its own record. Only the end of this registration can have given it to another.
+            if running.core().is_disposed()
+                && self
+                    .local
+                    .adapter
+                    .server(&server.server_id)
+                    .await?
+                    .is_some_and(|found| found.is_registered_as(server))
+            {
+                return Ok(());
+            }
             running.stop(Stop::Abandon("the room is no longer on this server".to_owned()));
         }
         Ok(())

@@ -60,11 +60,20 @@ impl Copies {
 impl Partners {
     pub(super) async fn maintain_copies(self) {
         let Copies { outbox, outbox_changed, store, .. } = &*self.inner.copies;
+        let mut outage_at = Instant::now();
         loop {
             sleep(PERIOD).await;
             let now = Instant::now();
+            // Nobody can take a room over in an outage, so that time does not count.
+            if self.inner.manager.lacks_lease() {
+                outage_at = now;
+                self.inner.roster.lock().keep_asking(now);
+            }
             // Keep copies for one extra lease: a dead owner's rooms may stay unclaimed until its lease expires.
-            store.lock().expire(self.inner.manager.adapter().lease().length + ASKED_FOR, now);
+            let kept_for = self.inner.manager.adapter().lease().length + ASKED_FOR;
+            if now - outage_at >= kept_for {
+                store.lock().expire(kept_for, now);
+            }
             #[expect(clippy::cast_precision_loss, reason = "it is far below 2^53")]
             gauge!("roomraft_standby_bytes").set(store.lock().bytes() as f64);
             let lag = outbox.lock().take_lag(now);

@@ -125,6 +125,11 @@ impl Standby for Copies {
         !self.partners.borrow().is_empty()
     }
 
+    fn keeps_copies(&self) -> bool {
+        self.partners.borrow().iter().any(|partner| partner.round_trip().is_some())
+            && !self.was_refused_within(Duration::from_secs(3))
+    }
+
     fn next_moment(&self, room_id: &RoomId, period: Duration, earliest: Instant) -> Instant {
         let rooms = self.outbox.lock().len();
         self.moments.lock().next(room_id, rooms, period, earliest)

@@ -83,7 +83,7 @@ use players::rollback::Rollback;
 use storage::{copying::Copying, record::Record};
 
 use super::{
-    HostedRoom, Player, RoomContext, RoomError, RoomHandle, SaveConfig, Way,
+    HostedRoom, RoomContext, RoomError, RoomHandle, SaveConfig, Way,
     core::{Ended, RoomCore},
     error::is_loss,
     faults::watchdog::WatchedRoom,
@@ -100,9 +100,8 @@ use crate::{
     adapter::RunOrigin,
     health::ProblemGuard,
     model::{PlayerId, SeatId},
-    protocol::{PlayerInput, message::REQUEST},
     room::effect::Effect,
-    util::{key_order::KeyOrder, lifo_slot, log_limit::log_limited},
+    util::{lifo_slot, log_limit::log_limited},
 };
 
 /// How long a room keeps its thread while commands wait. Tokio alone would let it handle over a hundred slow ones.
@@ -236,7 +235,7 @@ impl Item {
     fn activity(&self, hooks_before: u64) -> Activity {
         match self {
             // Not the timer of snapshots: in a quiet room it alone shows the changes of a Rust view of shared data.
-            Self::Timer(Timer::Copy | Timer::Flush)
+            Self::Timer(Timer::Copy | Timer::Flush | Timer::Acknowledge | Timer::EarlySnapshot)
             | Self::Effect(Effect::Copy)
             | Self::Done(Done::Written(..) | Done::Updated { .. }) => Activity::Housekeeping { hooks_before },
             _ => Activity::Play,
@@ -301,6 +300,7 @@ impl RoomActor {
             self.timers.keep_snapshot_for(SNAPSHOT_KEPT);
         }
         self.start_game_timers();
+        Box::pin(self.handle_undone_inputs()).await?;
         // Reuse one future: creating it on each iteration costs more than most hooks.
         let mut stop = self.receivers.stop.clone();
         let mut stopped = pin!(wait_for_stop(&mut stop));
@@ -384,6 +384,7 @@ impl RoomActor {
         if may_go_on && self.timers.ticks.is_due() {
             return self.next_before_tick();
         }
+        let paused_at = (!may_go_on).then(Instant::now);
         let RoomReceivers { mailbox, effects, stop: _ } = &mut self.receivers;
         let item = tokio::select! {
             biased;
@@ -399,8 +400,11 @@ impl RoomActor {
                 }
             } => item,
         };
-        if !may_go_on {
+        if let Some(paused_at) = paused_at {
+            self.timers.pause = paused_at.elapsed();
             self.timers.resume_after_pause();
+        } else if matches!(item, Item::Timer(Timer::Game)) {
+            self.note_late_game_timer();
         }
         if !matches!(item, Item::Timer(Timer::Tick)) {
             return item;
@@ -453,8 +457,10 @@ impl RoomActor {
             Item::Timer(
                 Timer::Copy
                     | Timer::Snapshot
+                    | Timer::EarlySnapshot
                     | Timer::Patch
                     | Timer::Flush
+                    | Timer::Acknowledge
                     | Timer::Game
                     | Timer::Sleep
                     | Timer::Unused
@@ -473,7 +479,8 @@ impl RoomActor {
         if item.may_begin_hook() && self.needs_copy_before_hook() {
             Box::pin(self.copy_before_hook()).await;
             if self.ending.is_set() {
-                if let Item::Command(RoomCommand::Message { message, .. }) = item {
+                if let Item::Command(RoomCommand::Message { player_id, message }) = item {
+                    self.core().player(&player_id).inspect(|player| message.give_up(player));
                     message.give_back();
                 }
                 return;
@@ -491,11 +498,16 @@ impl RoomActor {
                 let bytes = self.core().stats.lock().state_bytes;
                 self.timers.group_snapshots(&self.shared.snapshot_groups, bytes.unwrap_or(usize::MAX));
             }
+            Item::Timer(Timer::EarlySnapshot) => Box::pin(self.perform(self.context.saves.interval_passed())).await,
             Item::Timer(Timer::Game) => Box::pin(self.fire_game_timer()).await,
             Item::Timer(Timer::Sleep) => Box::pin(self.try_to_sleep()).await,
             Item::Timer(Timer::Unused) => Box::pin(self.remove_if_unused()).await,
             Item::Timer(Timer::Copy) => self.copy().await,
             Item::Timer(Timer::Grace) => Box::pin(self.remove_expired()).await,
+            Item::Timer(Timer::Acknowledge) => {
+                self.timers.acknowledge = None;
+                self.gate.inputs.is_overdue = true;
+            }
             Item::Timer(Timer::Vacancy) => self.ask_vacancy(),
             // These timers only wake the loop, which sends due patches and messages after every item.
             Item::Timer(Timer::Patch | Timer::Flush) => {}
@@ -559,13 +571,10 @@ impl RoomActor {
                 let _ = done.send(());
             }
             RoomCommand::Message { player_id, mut message } => {
-                let input = std::mem::take(&mut message.content);
-                if let Some(player) = self.core().player(&player_id)
-                    && message.send.is_none_or(|number| player.count_send(number, message.connection))
-                {
-                    self.deliver(&player, input).await;
+                if let Some(player) = self.core().player(&player_id) {
+                    self.handle_input(player, &mut message).await;
                 }
-                message.set_handled();
+                self.gate.inputs.report_after(self.context.saves.inputs(), message.set_handled());
             }
             RoomCommand::Forwarded(item) => Box::pin(self.handle_forwarded(item)).await,
             RoomCommand::Remote { message_type, data, .. }
@@ -585,15 +594,6 @@ impl RoomActor {
             RoomCommand::SaveAndPause { saved, over } => Box::pin(self.save_and_pause(saved, over)).await,
             RoomCommand::MoveOut(order) => Box::pin(self.move_out(*order)).await,
         }
-    }
-
-    async fn deliver(&mut self, player: &Player, mut input: PlayerInput) {
-        if input.message_type == REQUEST && !self.room.is_game() {
-            return RoomContext::reject_request(player, &input.data);
-        }
-        self.context.key_order = input.take_key_order();
-        self.call_hook(Hook::Message(player, &input.message_type, input.data)).await;
-        self.context.key_order = KeyOrder::Unknown;
     }
 
     /// Applies all effects of the last hook. On success the room is still running and the lease is valid.

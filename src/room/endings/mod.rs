@@ -24,12 +24,12 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::{
-    Connection, Outgoing, Player, SessionToken,
+    Connection, Outgoing, SessionToken,
     core::RoomCore,
     output::{
         outbox::Outbox,
-        packets::{left_message, state_message},
-        recent::without_sent,
+        packets::state_message,
+        recent::{RecentPacket, without_sent},
     },
     shared::Shared,
 };
@@ -38,7 +38,7 @@ use crate::{
     clock::millis,
     model::{PlayerId, RoomId, SeatId, TokenHash},
     protocol::message::MISSED,
-    registry::{ENDING_MARK, ENDING_MARK_MS, NewEndings, Rejection},
+    registry::{ENDING_MARK, ENDING_MARK_MS, EndingRank, NewEndings, Rejection},
     util::{log_limit::log_limited, task::spawn},
 };
 
@@ -88,7 +88,10 @@ pub(in crate::room) struct PlayerEnding {
     pub(crate) connection: Option<Connection>,
     /// `None` if the player gets no state either.
     pub(crate) own: Option<LastView>,
-    pub(crate) recent: Option<Outgoing>,
+    /// `None` if a failed save has lost the messages.
+    pub(crate) recent: Option<RecentPacket>,
+    /// The id of the seat's latest rollback.
+    pub(crate) rollback: Option<u64>,
     pub(crate) left: Outgoing,
 }
 
@@ -124,10 +127,10 @@ impl Endings {
     /// Keeps only the reasons, since the rest shows what a failed save has lost. Sends them again: the outbox has
     /// dropped them with the rest.
     pub(in crate::room) fn drop_unsaved(&mut self, outbox: &Outbox) {
-        let missed = Outgoing::message("RoomMessage", json!({ "type": MISSED, "data": {} }));
+        let missed = missed_message();
         for player in &mut self.players {
             player.own = None;
-            player.recent = Some(missed.clone());
+            player.recent = None;
             for packet in [&missed, &player.left] {
                 outbox.send_all(player.connection.clone(), packet);
             }
@@ -172,17 +175,17 @@ impl Endings {
 
     async fn store(&self, adapter: &dyn DistributedAdapter, room_id: &RoomId, kept_ms: u64) -> AdapterResult<()> {
         let Some(registry) = adapter.internal() else { return Ok(()) };
-        let write = |with_views| async move {
-            for records in records::write(self, with_views).ok_or(Rejection::StoreFull)? {
+        let write = |least| async move {
+            for records in records::write(self, least) {
                 let new = NewEndings { room_id: room_id.clone(), records, kept_ms };
                 retry_for(STORE_MAX, || registry.store_endings(new.clone())).await?;
             }
             AdapterResult::Ok(())
         };
-        match write(true).await {
+        match write(EndingRank::Whole).await {
             Err(AdapterError::Rejected(Rejection::StoreFull)) => {
-                write(false).await?;
-                log_limited!(warn, room = %room_id, "players who are away will miss their room's last state: it is too large to keep");
+                write(EndingRank::Reason).await?;
+                log_limited!(warn, room = %room_id, "players who are away will miss their room's last state: the store is full");
             }
             written => written?,
         }
@@ -191,9 +194,8 @@ impl Endings {
     }
 }
 
-/// Returns the packets that follow the views: `$recent`, if there is any, and `$left`.
-pub(crate) fn last_messages(player: &Player, reason: &str) -> (Option<Outgoing>, Outgoing) {
-    (player.last_recent(), left_message(player.room_id(), reason, false))
+fn missed_message() -> Outgoing {
+    Outgoing::message("RoomMessage", json!({ "type": MISSED, "data": {} }))
 }
 
 /// Tells the gateways that endings of this room may still come. Call before the room leaves this server.
@@ -215,8 +217,8 @@ impl Ending {
         let name = records::name(token.seat_id(), token.hash());
         let deadline = Instant::now() + WAIT_MAX;
         loop {
-            if let Some(record) = registry.ending(&room_id, &name).await? {
-                return records::read(registry, room_id, &record).await;
+            if let Some(ending) = records::find(registry, &room_id, &name).await? {
+                return Ok(Some(ending));
             }
             if Instant::now() >= deadline || registry.ending(&room_id, ENDING_MARK).await?.is_none() {
                 return Ok(None);

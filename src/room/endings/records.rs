@@ -1,4 +1,5 @@
-//! The stored form of endings: a record for each player, and one with the text that several of them have in common.
+//! The stored form of endings: a record of each [`EndingRank`] for each player, and one with the text that several have
+//! in common. Each of a player's records is a complete ending, so the registry can drop the larger ones.
 
 use std::collections::HashMap;
 
@@ -6,17 +7,19 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Ending, Endings, PlayerEnding};
+use super::{Ending, Endings, PlayerEnding, missed_message};
 use crate::{
     adapter::{AdapterResult, InternalRegistry},
     codec,
     model::{PlayerId, RoomId, SeatId, TokenHash},
-    room::Outgoing,
+    registry::EndingRank,
+    room::{Outgoing, output::packets::restored_message},
+    util::log_limit::log_limited,
 };
 
 /// Size limit of a record. A write has no more, apart from its names.
 const RECORD_BYTES_MAX: usize = 1024 * 1024;
-/// Size limit of the records of one end.
+/// Size limit of the records of one end and one rank, except for reasons.
 const TOTAL_BYTES_MAX: usize = 8 * 1024 * 1024;
 const RECORDS_PER_WRITE: usize = 250;
 /// Where `$recent` is cut into pieces, so that a broadcast is stored once.
@@ -43,54 +46,126 @@ pub(super) fn name(seat_id: SeatId, token: TokenHash) -> String {
     format!("{seat_id}.{}", URL_SAFE_NO_PAD.encode(token.0))
 }
 
-/// Returns the writes that store these endings, the common record first; `None` if they are too large.
-pub(super) fn write(endings: &Endings, with_views: bool) -> Option<Vec<Write>> {
-    let first = endings.players.first()?;
-    let common_name = format!("{}.{}", first.seat_id, if with_views { "views" } else { "messages" });
-    let state = endings.state.packet().filter(|_| with_views).map(text);
-    let has_state = |player: &PlayerEnding| state.is_some() && player.own.is_some();
-    let pieces: Vec<_> = endings.players.iter().map(|player| own_pieces(player, has_state(player))).collect();
-    let mut counts = HashMap::<&str, usize>::new();
-    for piece in pieces.iter().flatten().flatten() {
-        *counts.entry(piece).or_default() += 1;
-    }
-    // The state is the first common piece. It is not hashed for each player, since it may be large.
-    let mut common: Vec<&str> = state.filter(|_| endings.players.iter().any(has_state)).into_iter().collect();
-    let mut places = HashMap::<&str, usize>::new();
-    for piece in pieces.iter().flatten().flatten().filter(|piece| counts[**piece] > 1) {
-        places.entry(piece).or_insert_with(|| {
-            common.push(piece);
-            common.len() - 1
-        });
-    }
-    let mut records = Vec::new();
-    if !common.is_empty() {
-        records.push((common_name.clone(), encode(&common)?));
-    }
-    let mut total = records.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
-    let piece = |text: &&str| places.get(text).map_or_else(|| Piece::Own((*text).to_owned()), |at| Piece::Common(*at));
-    for (player, own) in endings.players.iter().zip(&pieces) {
-        let state = has_state(player).then(|| vec![Piece::Common(0)]);
-        let bytes = encode(&PlayerRecord {
-            player_id: player.player_id.clone(),
-            common: (!common.is_empty()).then(|| common_name.clone()),
-            packets: state.into_iter().chain(own.iter().map(|packet| packet.iter().map(piece).collect())).collect(),
-        })?;
-        total += bytes.len();
-        if total > TOTAL_BYTES_MAX {
-            return None;
+/// Returns the writes that store these endings, from the rank `least` on. Leaves out the records that are too large.
+pub(super) fn write(endings: &Endings, least: EndingRank) -> Vec<Write> {
+    let Some(first) = endings.players.first() else { return Vec::new() };
+    let has_views = least < EndingRank::Reason && endings.players.iter().any(|player| player.own.is_some());
+    let state = has_views.then(|| endings.state.packet()).flatten().map(text);
+    let state = state.filter(|state| {
+        let fits = encode(&[state].as_slice()).is_some();
+        if !fits {
+            log_limited!(
+                warn,
+                bytes = state.len(),
+                "players who are away will miss their room's last state: it is too large to keep"
+            );
         }
-        records.push((name(player.seat_id, player.token), bytes));
+        fits
+    });
+    let recent = |player: &PlayerEnding| recent_packet(player, least == EndingRank::Whole);
+    let recents: Vec<_> = endings.players.iter().map(recent).collect();
+    let common = Common::new(format!("{}.common{}", first.seat_id, EndingRank::State.suffix()), state, &recents);
+    let mut records = Vec::from_iter(common.record());
+    // The reason comes last, so that whoever finds it also finds the others.
+    for rank in EndingRank::ALL.into_iter().filter(|rank| *rank >= least) {
+        let mut total = 0;
+        for (player, whole) in endings.players.iter().zip(&recents) {
+            let recent = if rank == EndingRank::Whole { whole.clone() } else { recent_packet(player, false) };
+            let Some(bytes) = encode(&common.player_record(player, rank, recent.as_ref())) else { continue };
+            total += bytes.len();
+            if total > TOTAL_BYTES_MAX && rank < EndingRank::Reason {
+                break;
+            }
+            // A server of 0.2.0 looks only for the name without a suffix.
+            let suffix = if rank == least { "" } else { rank.suffix() };
+            records.push((name(player.seat_id, player.token) + suffix, bytes));
+        }
     }
-    Some(in_writes(records))
+    in_writes(records)
 }
 
-/// Returns a player's ending; `None` if a part of it has expired, or cannot be read.
-pub(super) async fn read(
+fn recent_packet(player: &PlayerEnding, with_messages: bool) -> Option<Outgoing> {
+    match &player.recent {
+        Some(recent) if with_messages => recent.unless_empty(),
+        Some(recent) => recent.without_messages().unless_empty(),
+        None => Some(missed_message()),
+    }
+}
+
+/// The text that is stored once: the state, and then the messages of several players.
+struct Common<'a> {
+    name: String,
+    has_state: bool,
+    pieces: Vec<&'a str>,
+    /// The index of each message.
+    places: HashMap<&'a str, usize>,
+}
+
+impl<'a> Common<'a> {
+    fn new(name: String, state: Option<&'a str>, recents: &'a [Option<Outgoing>]) -> Self {
+        let all = || recents.iter().flatten().flat_map(|recent| text(recent).split_inclusive(MESSAGE_START));
+        let mut counts = HashMap::<&str, usize>::new();
+        all().for_each(|piece| *counts.entry(piece).or_default() += 1);
+        let mut common =
+            Self { name, has_state: state.is_some(), pieces: Vec::from_iter(state), places: HashMap::new() };
+        for piece in all().filter(|piece| counts[piece] > 1) {
+            common.places.entry(piece).or_insert_with(|| {
+                common.pieces.push(piece);
+                common.pieces.len() - 1
+            });
+        }
+        if encode(&common.pieces).is_none() {
+            common.pieces = Vec::from_iter(state);
+            common.places.clear();
+        }
+        common
+    }
+
+    fn record(&self) -> Option<(String, Bytes)> {
+        Some((self.name.clone(), encode(&self.pieces).filter(|_| !self.pieces.is_empty())?))
+    }
+
+    fn player_record(&self, player: &PlayerEnding, rank: EndingRank, recent: Option<&Outgoing>) -> PlayerRecord {
+        let own_piece = |packet: &Outgoing| vec![Piece::Own(text(packet).to_owned())];
+        let mut packets = Vec::from_iter(player.rollback.map(|id| own_piece(&restored_message(id))));
+        if let Some(own) = player.own.as_ref().filter(|_| self.has_state && rank < EndingRank::Reason) {
+            packets.push(vec![Piece::Common(0)]);
+            packets.extend(own.packet().map(own_piece));
+        }
+        let piece = |text: &str| match self.places.get(text).filter(|_| rank == EndingRank::Whole) {
+            Some(at) => Piece::Common(*at),
+            None => Piece::Own(text.to_owned()),
+        };
+        packets.extend(recent.map(|recent| text(recent).split_inclusive(MESSAGE_START).map(piece).collect()));
+        packets.push(own_piece(&player.left));
+        let needs_common = packets.iter().flatten().any(|piece| matches!(piece, Piece::Common(_)));
+        PlayerRecord { player_id: player.player_id.clone(), common: needs_common.then(|| self.name.clone()), packets }
+    }
+}
+
+/// Returns the most complete ending that is left of a player's.
+pub(super) async fn find(
     registry: &dyn InternalRegistry,
-    room_id: RoomId,
-    record: &[u8],
+    room_id: &RoomId,
+    name: &str,
 ) -> AdapterResult<Option<Ending>> {
+    let name_of = |rank: EndingRank| format!("{name}{}", rank.suffix());
+    let reason = registry.ending(room_id, &name_of(EndingRank::Reason)).await?;
+    // A server of 0.2.0 stores only the whole ending.
+    let ranks = if reason.is_some() { &EndingRank::ALL[..2] } else { &EndingRank::ALL[..1] };
+    for rank in ranks {
+        if let Some(record) = registry.ending(room_id, &name_of(*rank)).await?
+            && let Some(ending) = read(registry, room_id.clone(), &record).await?
+        {
+            return Ok(Some(ending));
+        }
+    }
+    let Some(reason) = reason else { return Ok(None) };
+    read(registry, room_id.clone(), &reason).await
+}
+
+/// Returns `None` if a part of the ending is gone, or cannot be read.
+async fn read(registry: &dyn InternalRegistry, room_id: RoomId, record: &[u8]) -> AdapterResult<Option<Ending>> {
     let Ok(PlayerRecord { player_id, common, packets }) = codec::decode(record) else { return Ok(None) };
     let common = match common {
         Some(name) => registry.ending(&room_id, &name).await?.unwrap_or_default(),
@@ -105,13 +180,6 @@ pub(super) async fn read(
         Some(Outgoing::Text(texts.collect::<Option<String>>()?.into()))
     };
     Ok(packets.iter().map(join).collect::<Option<_>>().map(|packets| Ending { room_id, player_id, packets }))
-}
-
-/// The pieces of each packet that follows the state.
-fn own_pieces(player: &PlayerEnding, has_state: bool) -> Vec<Vec<&str>> {
-    let own = player.own.as_ref().filter(|_| has_state).and_then(|own| own.packet()).map(|own| vec![text(own)]);
-    let recent = player.recent.as_ref().map(|recent| text(recent).split_inclusive(MESSAGE_START).collect());
-    own.into_iter().chain(recent).chain([vec![text(&player.left)]]).collect()
 }
 
 fn text(packet: &Outgoing) -> &str {

@@ -194,7 +194,7 @@ impl Place {
         } else {
             self.player.send(ERROR, &json!({ "message": problem }));
         }
-        message.set_handled();
+        drop(message.set_handled());
         None
     }
 

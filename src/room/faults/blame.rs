@@ -168,6 +168,10 @@ impl Blame {
         }
     }
 
+    pub(in crate::room) fn has_hook_panicked(&self) -> bool {
+        self.has_hook_panicked
+    }
+
     /// Keeps the current cause, whichever hooks still run.
     pub(crate) fn panicked(&mut self) {
         self.has_panicked = true;

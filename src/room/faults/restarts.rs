@@ -15,7 +15,9 @@ use super::{
 };
 use crate::{
     health::{HealthProblem, ProblemKind},
+    model::PlayerId,
     model::{Epoch, RoomEpoch, RoomId, SeatId},
+    room::PlayerMessage,
     room::{Player, output::counts::Counts},
 };
 
@@ -38,6 +40,15 @@ struct Restart {
     copy: Option<(u64, Bytes)>,
     /// As they were at the panic, so that no client repeats the send that has caused it.
     counts: BTreeMap<SeatId, Counts>,
+    undone: Undone,
+}
+
+/// The players' messages that a room handles again.
+#[derive(Debug, Default)]
+pub(in crate::room) struct Undone {
+    pub(in crate::room) messages: Vec<(PlayerId, PlayerMessage)>,
+    /// The version of the snapshot that lacks them. A write that was given up may still store a later one.
+    pub(in crate::room) after_version: Option<u64>,
 }
 
 impl Restarts {
@@ -54,23 +65,33 @@ impl Restarts {
         let mut recent = self.0.lock();
         let now = Instant::now();
         recent.forget_until(now);
-        let counts = players.iter().map(|player| (player.seat_id(), player.counts())).collect();
         let players: Vec<_> = players.iter().map(|player| player.id().clone()).collect();
         let first = || PanicHistory::new(players.iter().cloned().collect());
         let history = recent.by_room.entry(room_id.clone()).or_insert_with(first);
         let verdict = history.judge(blame.panic(history, retried_for), &players, now)?;
         let charged = history.last_charged();
         recent.in_order.push_back((now, room_id.clone()));
-        recent.admitted.insert(room_id, Restart { epoch, copy: None, counts });
+        recent
+            .admitted
+            .insert(room_id, Restart { epoch, copy: None, counts: BTreeMap::new(), undone: Undone::default() });
         Some((verdict, charged))
     }
 
     /// Lets an admitted room restart from a copy, as long as its snapshot has this version.
     pub(in crate::room) fn keep_copy(&self, room: RoomEpoch, snapshot_version: u64, content: Bytes) {
         let mut recent = self.0.lock();
-        let counts = recent.admitted.remove(&room.room_id).map_or_default(|restart| restart.counts);
-        let restart = Restart { epoch: room.epoch, copy: Some((snapshot_version, content)), counts };
+        let (counts, undone) = recent.admitted.remove(&room.room_id).map_or_default(|kept| (kept.counts, kept.undone));
+        let restart = Restart { epoch: room.epoch, copy: Some((snapshot_version, content)), counts, undone };
         recent.admitted.insert(room.room_id, restart);
+    }
+
+    /// Keeps what an admitted room's state lacks of its players.
+    pub(in crate::room) fn keep_inputs(&self, room_id: &RoomId, players: &[Player], undone: Undone) {
+        let counts = players.iter().map(|player| (player.seat_id(), player.counts())).collect();
+        if let Some(restart) = self.0.lock().admitted.get_mut(room_id) {
+            restart.counts = counts;
+            restart.undone = undone;
+        }
     }
 
     pub(crate) fn counts(&self, room: &RoomEpoch, seat_id: SeatId) -> Option<Counts> {
@@ -95,8 +116,9 @@ impl Restarts {
     }
 
     /// Call once the room is live again. A restart that is interrupted before that still finds its copy.
-    pub(in crate::room) fn restarted(&self, room_id: &RoomId) {
-        self.0.lock().admitted.remove(room_id);
+    /// Returns the messages to handle again.
+    pub(in crate::room) fn restarted(&self, room_id: &RoomId) -> Undone {
+        self.0.lock().admitted.remove(room_id).map_or_default(|restart| restart.undone)
     }
 
     /// Forgets the panics of a removed room, so that a new room with its id does not inherit them.

@@ -17,6 +17,9 @@ pub(crate) struct Arrival {
     pub(crate) last_send: u64,
     /// The JSON of its `playerData`, for a spectator, or in case a rollback has undone its join.
     pub(crate) player_data: Option<Arc<str>>,
+    /// Whether its gateway asks for it, perhaps on a line that the client has given up.
+    #[serde(skip)]
+    pub(crate) is_automatic: bool,
 }
 
 impl Arrival {

@@ -28,7 +28,7 @@ use super::{
 };
 use crate::{
     model::{KeptLogin, ServerId},
-    protocol::Packet,
+    protocol::{Acknowledgement, Packet, message::UNCERTAIN},
     room::DisconnectCause,
 };
 
@@ -88,8 +88,9 @@ struct Inner {
     reads_list_shifts: AtomicBool,
     login: Mutex<KeptLogin>,
     arrival: Mutex<Arrival>,
-    /// The number of the player's last `send` that its room has handled; `None` if that is unknown.
-    handled_sends: Mutex<Option<u64>>,
+    acknowledgement: Mutex<Acknowledgement>,
+    /// The number of the player's last `send` that its room has taken, even if that is not acknowledged yet.
+    taken_send: AtomicU64,
     /// Empty if the player cannot be pinged.
     pinger: OnceLock<Weak<dyn Pinger>>,
     /// Whether the player has read its last `$left` before the connection closed.
@@ -121,6 +122,7 @@ pub(crate) trait SharedQueue: fmt::Debug + Send + Sync {
     fn send(&self, message: Outgoing) -> bool;
     /// Reports that the room has handled the player's messages up to this number.
     fn report_handled(&self, number: u64);
+    fn acknowledge(&self, acknowledgement: Acknowledgement);
     fn gateway(&self) -> &ServerId;
 }
 
@@ -250,7 +252,8 @@ impl Connection {
             reads_list_shifts: AtomicBool::new(false),
             login: Mutex::default(),
             arrival: Mutex::default(),
-            handled_sends: Mutex::default(),
+            acknowledgement: Mutex::default(),
+            taken_send: AtomicU64::new(0),
             pinger: OnceLock::new(),
             has_read_all: AtomicBool::new(false),
         }))
@@ -369,12 +372,36 @@ impl Connection {
         self.0.arrival.lock().clone()
     }
 
-    pub(crate) fn set_handled_sends(&self, number: Option<u64>) {
-        *self.0.handled_sends.lock() = number;
+    /// Adds to what the client is told with each echo of a heartbeat. It learns of uncertain sends at once, since it may
+    /// leave before the next echo.
+    pub(crate) fn acknowledge(&self, acknowledgement: Acknowledgement) {
+        let (before, after) = self.add_acknowledgement(acknowledgement);
+        if let Queue::Shared(queue) = &self.0.queue {
+            queue.acknowledge(acknowledgement);
+        } else if after.uncertain != before.uncertain && (before.handled.is_some() || self.arrival().is_automatic) {
+            self.send(Outgoing::message(UNCERTAIN, after.notice(&[])));
+        }
     }
 
-    pub(crate) fn handled_sends(&self) -> Option<u64> {
-        *self.0.handled_sends.lock()
+    /// Like [`acknowledge`](Self::acknowledge), without a notice. Returns the sum before and after.
+    pub(crate) fn add_acknowledgement(&self, acknowledgement: Acknowledgement) -> (Acknowledgement, Acknowledgement) {
+        let mut sum = self.0.acknowledgement.lock();
+        let before = *sum;
+        sum.add(acknowledgement);
+        (before, *sum)
+    }
+
+    pub(crate) fn acknowledgement(&self) -> Acknowledgement {
+        *self.0.acknowledgement.lock()
+    }
+
+    pub(crate) fn set_taken_send(&self, number: u64) {
+        self.0.taken_send.store(number, Ordering::Release);
+    }
+
+    /// Call before the connection enters a room. Returns the acknowledgement so far, and the last send that was taken.
+    pub(crate) fn reset_sends(&self) -> (Acknowledgement, u64) {
+        (std::mem::take(&mut self.0.acknowledgement.lock()), self.0.taken_send.swap(0, Ordering::AcqRel))
     }
 
     pub(crate) fn set_pinger(&self, pinger: Weak<dyn Pinger>) {

@@ -9,8 +9,8 @@ use crate::room::JoinedRoom;
 use crate::{
     model::{RoomId, RoomRegistration},
     protocol::{
-        HANDLED, PlayerInput, RedirectMessage,
-        message::{LEFT, REDIRECT, ROOM_MESSAGE, UNCERTAIN},
+        Acknowledgement, HANDLED, RedirectMessage, UNCERTAIN_SENDS,
+        message::{LEFT, REDIRECT, RESTORED, ROOM_MESSAGE},
     },
     room::{
         Connection, Outgoing,
@@ -94,6 +94,16 @@ pub(in crate::room) fn written_message(message_type: &str, data: &str, fields: &
     )
 }
 
+/// Marks a message of the game that has waited for its player's return.
+pub(in crate::room) fn late_message(message: Outgoing) -> Outgoing {
+    let Outgoing::Text(text) = &message else { return message };
+    let fields = text.strip_prefix(r#"[3,"RoomMessage",{"#).filter(|fields| !fields.starts_with(r#""type":"$"#));
+    match fields.and(text.strip_suffix("}]")) {
+        Some(open) => Outgoing::Text(format!(r#"{open},"late":true}}]"#).into()),
+        None => message,
+    }
+}
+
 /// Builds the `$left` message. `can_reconnect` means that the session token may still be valid elsewhere.
 pub(crate) fn left_message(room_id: &RoomId, reason: &str, can_reconnect: bool) -> Outgoing {
     let data = json!({ "roomId": room_id, "reason": reason, "canReconnect": can_reconnect });
@@ -104,9 +114,8 @@ pub(crate) fn is_left_message(message: &Outgoing) -> bool {
     matches!(message, Outgoing::Text(text) if text.starts_with(r#"[3,"RoomMessage",{"type":"$left""#))
 }
 
-/// Builds the notice that lists a player's messages whose delivery is unknown.
-pub(crate) fn uncertain_message<'a>(messages: impl Iterator<Item = &'a PlayerInput>) -> Outgoing {
-    Outgoing::message(UNCERTAIN, json!({ "messages": messages.collect::<Vec<_>>() }))
+pub(crate) fn restored_message(rollback: u64) -> Outgoing {
+    Outgoing::message(RESTORED, json!({ "epoch": rollback }))
 }
 
 /// Builds the success response to `JoinRoom` or `ReconnectRoom`.
@@ -115,7 +124,11 @@ pub(crate) fn joined_response(call: CallId, joined: &JoinedRoom, connection: &Co
     let relayed = !connection.has_own_queue();
     let mut output = json!(JoinRoomOutput::Joined { room_id, player_id, session_token, relayed, state });
     if connection.arrival().counts && !joined.is_watching() {
-        output[HANDLED] = connection.handled_sends().into();
+        let Acknowledgement { handled, uncertain } = connection.acknowledgement();
+        output[HANDLED] = handled.into();
+        if let Some(uncertain) = uncertain {
+            output[UNCERTAIN_SENDS] = json!(uncertain);
+        }
     }
     Outgoing::Text(call.response(output).encode().into())
 }

@@ -45,7 +45,7 @@ impl SaveConfig {
 
     /// Sets how many times a second a changing room is copied, for its standby and for a
     /// [panic](crate::guide::rooms#errors-and-panics); 0 disables copies. The rate is capped at 100. A large state is copied less often, so
-    /// that copying takes at most 1 % of a CPU core.
+    /// that copying takes at most 1 % of a CPU core. Without a standby, a room with copies is saved about every second.
     #[must_use]
     pub const fn copy_rate(mut self, per_second: u32) -> Self {
         self.copy_rate = per_second;

@@ -54,6 +54,10 @@ pub(super) struct Saves {
     /// The background snapshot writes in flight, at most one per [`Reason`]. Awaited saves, such as `save_now`, are not
     /// tracked, because they can be cancelled without reporting a result.
     in_flight: Vec<Reason>,
+    /// How many players' messages the room has handled in this run.
+    inputs: u64,
+    /// How many of those the stored snapshot includes.
+    stored_inputs: u64,
     /// The start time of each held batch of output.
     held: VecDeque<Instant>,
     /// Whether the last hook has asked for a save.
@@ -68,6 +72,7 @@ pub(super) struct Saves {
 struct KeptCopy {
     /// The newest snapshot version that was submitted before the copy was taken.
     after: u64,
+    inputs: u64,
     content: Bytes,
 }
 
@@ -82,6 +87,7 @@ pub(crate) enum Reason {
 #[derive(Debug)]
 pub(super) struct Unsaved {
     pub(crate) snapshot: RawSnapshot,
+    inputs: u64,
     is_retry: bool,
 }
 
@@ -152,7 +158,27 @@ impl Saves {
     /// Keeps a copy of the current state, until a later snapshot is stored.
     pub(super) fn keep_copy(&mut self, content: Bytes) {
         let place = if self.is_holding() { &mut self.held_copy } else { &mut self.copy };
-        *place = Some(KeptCopy { after: self.version, content });
+        *place = Some(KeptCopy { after: self.version, inputs: self.inputs, content });
+    }
+
+    /// Counts a player's message, once its hook has run. Returns its position.
+    pub(super) fn add_input(&mut self) -> u64 {
+        self.inputs += 1;
+        self.inputs
+    }
+
+    pub(super) fn inputs(&self) -> u64 {
+        self.inputs
+    }
+
+    /// How many players' messages the stored snapshot includes.
+    pub(super) fn stored_inputs(&self) -> u64 {
+        self.stored_inputs
+    }
+
+    /// How many of them a panic would leave in the state.
+    pub(super) fn safe_inputs(&self) -> u64 {
+        self.copy.as_ref().map_or(0, |copy| copy.inputs).max(self.stored_inputs)
     }
 
     /// Returns the kept copy, which is at least as new as the stored snapshot.
@@ -357,7 +383,7 @@ impl Saves {
         if self.is_over {
             return Err(RoomError::Ended);
         }
-        Ok(Box::new(Unsaved { snapshot, is_retry: false }))
+        Ok(Box::new(Unsaved { snapshot, inputs: self.inputs, is_retry: false }))
     }
 
     /// Returns the stored snapshot's version if its content equals `unsaved`, or `None` if a write is needed.
@@ -388,6 +414,7 @@ impl Saves {
         let version = unsaved.snapshot.version;
         if self.stored_version() < Some(version) {
             self.stored = Some((version, unsaved.snapshot.content));
+            self.stored_inputs = unsaved.inputs;
             self.possibly_stored.retain(|snapshot| snapshot.version >= version);
         }
         if let Some(copy) = self.held_copy.take_if(|copy| copy.after <= version) {
@@ -400,6 +427,7 @@ impl Saves {
 
     /// Call when the stored snapshot has the current state. A copy may have another, which the room has had in between.
     fn drop_copies(&mut self) {
+        self.stored_inputs = self.inputs;
         self.copy = None;
         self.held_copy = None;
     }

@@ -32,6 +32,8 @@ pub(crate) struct LeaseDeadline {
     /// Whether the rooms are paused to simulate a stopped process.
     is_held: AtomicBool,
     outages: Mutex<Outages>,
+    /// The sum of the gaps that a renewal has ended.
+    paused_ms: AtomicU64,
     /// Triggers an immediate heartbeat.
     pub(crate) heartbeat_now: Notify,
 }
@@ -40,8 +42,18 @@ const NO_LEASE: u64 = u64::MAX;
 
 impl LeaseDeadline {
     pub(crate) fn new(clock: Clock) -> Self {
-        let (extended, revoked_at, gap, is_held, outages, heartbeat_now) = Default::default();
-        Self { clock, deadline: AtomicU64::new(NO_LEASE), extended, revoked_at, gap, is_held, outages, heartbeat_now }
+        let (extended, revoked_at, gap, is_held, outages, paused_ms, heartbeat_now) = Default::default();
+        Self {
+            clock,
+            deadline: AtomicU64::new(NO_LEASE),
+            extended,
+            revoked_at,
+            gap,
+            is_held,
+            outages,
+            paused_ms,
+            heartbeat_now,
+        }
     }
 
     /// Whether the lease is still valid.
@@ -65,6 +77,9 @@ impl LeaseDeadline {
         let until = u64::try_from((sent + lease / 10 * 9).as_nanos()).unwrap_or(NO_LEASE - 1);
         let later = |deadline| (deadline == NO_LEASE || deadline < until).then_some(until);
         self.record_gap(Some(self.clock.boot()));
+        if let Some(start) = self.expired_at().filter(|_| Duration::from_nanos(until) > self.clock.boot()) {
+            self.paused_ms.fetch_add(crate::clock::millis(self.clock.boot().saturating_sub(start)), Ordering::AcqRel);
+        }
         self.outages.lock().renewed(sent, self.clock.boot(), Duration::from_nanos(until));
         if self.deadline.try_update(Ordering::AcqRel, Ordering::Acquire, later).is_ok() {
             self.extended.notify_waiters();
@@ -112,6 +127,11 @@ impl LeaseDeadline {
     /// The total time in which this server could not let players in.
     pub(crate) fn outage_time(&self) -> Duration {
         self.outages.lock().total(self.clock.boot())
+    }
+
+    /// The total time in which this server's rooms have waited for a lease.
+    pub(crate) fn paused_ms(&self) -> u64 {
+        self.paused_ms.load(Ordering::Acquire)
     }
 
     /// Call when the registration is over. The next lease then does not count as a renewal.

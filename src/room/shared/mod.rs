@@ -3,7 +3,7 @@
 //! | subject | files |
 //! |---|---|
 //! | whether this server may act, and how long it could not | `lease_deadline`, `outages` |
-//! | whose turn it is to tick, restore or write | `tick_slots`, `snapshot_groups`, `restore_queue`, `registry_permits`, `last_saves`, `script_types`, `priority_semaphore` |
+//! | whose turn it is to tick, restore or write | `tick_slots`, `snapshot_groups`, `early_saves`, `restore_queue`, `registry_permits`, `last_saves`, `script_types`, `priority_semaphore` |
 //! | how many rooms fit into the memory | `memory`, `memory_estimate` |
 //! | where players are, and which seats they have left | `seated`, `seat_releases` |
 //! | copies, and states that could not be stored | `standby`, `json_fallback`, `lost_rooms` |
@@ -14,6 +14,7 @@
 pub(crate) mod departures;
 pub(crate) mod dev_mode;
 pub(crate) mod disconnect_log;
+pub(crate) mod early_saves;
 pub(crate) mod failed_admissions;
 pub(crate) mod health_finding;
 pub(super) mod json_fallback;
@@ -78,6 +79,7 @@ pub(crate) struct Shared {
     pub(crate) departures: departures::Departures,
     pub(crate) tick_pacing: tick_pacing::TickPacing,
     pub(crate) tick_slots: Arc<TickSlots>,
+    pub(crate) early_saves: early_saves::EarlySaves,
     pub(crate) snapshot_groups: snapshot_groups::SnapshotGroups,
     pub(crate) lease: Arc<LeaseDeadline>,
     pub(crate) sessions: Arc<Sessions>,

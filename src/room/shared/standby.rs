@@ -23,6 +23,8 @@ use crate::{
 pub(crate) trait Standby: fmt::Debug + Send + Sync {
     /// Whether there is another server to keep copies.
     fn exists(&self) -> bool;
+    /// Whether that server is connected, and has memory for them.
+    fn keeps_copies(&self) -> bool;
     /// Returns when to send a room's next copy. Times are aligned across rooms, so that their copies are sent together.
     fn next_moment(&self, room_id: &RoomId, period: Duration, earliest: Instant) -> Instant;
     /// Whether the room's next copy may be in words.

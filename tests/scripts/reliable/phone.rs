@@ -17,6 +17,9 @@ pub(super) struct Phone {
     wire: Wire,
     /// The ids of all messages so far.
     known: BTreeSet<String>,
+    /// The numbers of the moves that the client has given back.
+    pub(super) uncertain: BTreeSet<u64>,
+    pub(super) rollbacks: usize,
     _balancer: Balancer,
 }
 
@@ -29,7 +32,14 @@ impl Phone {
         let (client, events) = Client::connect([wire.address.clone()], config).await.expect("a connection");
         let options = JoinOptions::named(room_type.parse().expect("a type"), key).player_data(json!({ "name": "Ada" }));
         let seat = client.join(options).await.expect("a seat");
-        Self { guest: Guest { client, events, seat }, wire, known: BTreeSet::new(), _balancer: balancer }
+        Self {
+            guest: Guest { client, events, seat },
+            wire,
+            known: BTreeSet::new(),
+            uncertain: BTreeSet::new(),
+            rollbacks: 0,
+            _balancer: balancer,
+        }
     }
 
     pub(super) fn id(&self) -> &str {
@@ -52,15 +62,30 @@ impl Phone {
         self.ask("post", json!({})).await.as_str().expect("an id").to_owned()
     }
 
+    /// Reads the next event, and enters it into the books.
+    pub(super) async fn next(&mut self) -> Event {
+        let event = self.guest.until(|_| true).await;
+        match &event {
+            Event::Uncertain(messages) => {
+                let moves = messages.iter().filter(|message| message.message_type() == "move");
+                self.uncertain.extend(moves.map(|message| message.data::<(u64, bool)>().expect("a move").0));
+            }
+            Event::RolledBack => self.rollbacks += 1,
+            Event::Closed { reason } => panic!("the client has given up: {reason}"),
+            _ => {}
+        }
+        event
+    }
+
     /// Returns the ids of the messages up to `last`, with any `$missed`. Each must be new, and for this player.
     pub(super) async fn hears_until(&mut self, last: &str) -> Vec<String> {
         let mut heard = Vec::new();
         while heard.last().is_none_or(|id| id != last) {
-            let is_reliable = |name: &str| name == "post" || name == "$missed";
-            let event = self
-                .guest
-                .until(|event| matches!(event, Event::Message { message_type, .. } if is_reliable(message_type)));
-            let Event::Message { message_type, data } = event.await else { unreachable!() };
+            let Event::Message { message_type, data } = self.next().await else { continue };
+            assert_ne!(message_type, "$left", "{data} before {last}, after {heard:?}");
+            if message_type != "post" && message_type != "$missed" {
+                continue;
+            }
             let Some(id) = data["id"].as_str() else {
                 heard.push(message_type);
                 continue;

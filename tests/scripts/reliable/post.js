@@ -33,7 +33,17 @@ export default {
       room.state.huge = "x".repeat(1_100_000)
       room.save()
     },
-    move: ({ state }, { id }, number) => void (state.moves[id] ??= []).push(number),
+    move(room, { id }, [number, saves]) {
+      ;(room.state.moves[id] ??= []).push(number)
+      if (saves) room.save()
+    },
+    panic() {
+      for (const list = []; ; ) list.push(new Uint8Array(1 << 24))
+    },
+    end(room, _, id) {
+      post(room, { id, saves: true })
+      room.dispose("over")
+    },
     takeMoves(room, { id }) {
       room.save()
       return room.state.moves[id]?.splice(0) ?? []

@@ -1,8 +1,14 @@
 //! What a connection gets when it takes a seat again, as packets.
 
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
-use test_support::{player::Player, process::Cluster, wait::until};
+use test_support::{
+    player::Player,
+    process::Cluster,
+    wait::{DEADLINE, until},
+};
 
+use super::{move_room, post_nodes};
 use crate::fixture::{Guest, MEMORY, new_room, nodes};
 
 const EMITTER: &str = r#"export default {
@@ -144,4 +150,35 @@ async fn spectator_learns_the_id_of_the_last_broadcast() {
     let watching = json!({ "roomId": host.seat.room_id, "watch": true, "counts": true });
     let recent = recent(&cluster, "JoinRoom", watching).await;
     assert_eq!((&recent["dropped"]["n"], types(&recent).len()), (&json!(2), 0));
+}
+
+#[tokio::test]
+async fn late_gateway_does_not_take_the_seat_from_a_client_that_is_back() {
+    let mut cluster = post_nodes(3, &[]);
+    cluster.start().await;
+    let late = cluster.follower().await;
+    let owner = &cluster.nodes[(late + 1) % 3];
+    let mut silent = Player::connect(&cluster.nodes[late].gateway).await.expect("a connection");
+    let join = json!({ "roomType": "game", "roomKey": "table", "playerData": { "name": "Ada" } });
+    let seat = silent.call("JoinRoom", join.clone()).await.expect("a seat");
+    move_room(&cluster, &seat["roomId"].as_str().expect("an id").parse().expect("an id"), (late + 1) % 3).await;
+    silent.say("post", json!({ "id": "moved", "saves": true })).await.expect("sent");
+    while silent.heard("post").await.expect("a post")["id"] != "moved" {}
+    let mut other = Player::connect(&owner.gateway).await.expect("a connection");
+    other.call("JoinRoom", join).await.expect("a seat");
+
+    cluster.nodes[late].signal(Signal::SIGSTOP);
+    other.say("panic", Value::Null).await.expect("sent");
+    other.message("$restored").await.expect("the restart");
+    let mut back = Player::connect(&owner.gateway).await.expect("a connection");
+    back.call("ReconnectRoom", json!({ "sessionToken": seat["sessionToken"] })).await.expect("its seat");
+    cluster.nodes[late].signal(Signal::SIGCONT);
+
+    // Both answer pings meanwhile.
+    tokio::select! {
+        is_closed = silent.ended(DEADLINE) => assert!(is_closed),
+        left = back.heard("$left") => panic!("the seat is lost: {left:?}"),
+    }
+    back.say("post", json!({ "id": "still here" })).await.expect("sent");
+    while back.heard("post").await.expect("a post")["id"] != "still here" {}
 }

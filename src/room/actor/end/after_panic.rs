@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::{
     clock::millis,
     model::RoomUpdate,
+    room::faults::restarts::Undone,
     room::{
         actor::{
             RoomActor, Stop,
@@ -50,6 +51,7 @@ impl RoomActor {
         self.context.with_calls(PendingCalls::roll_back);
         self.gate.drop_held();
         self.core().lock(self.record.is_locked);
+        let safe_inputs = self.context.saves.safe_inputs();
         let mut copy = self.context.saves.take_copy();
         let stored = self.context.saves.stored_version();
         if self.is_unused().await || (stored.is_none() && !self.store_copy(copy.take().as_ref()).await) {
@@ -69,7 +71,13 @@ impl RoomActor {
             };
         };
         copy.take_if(|_| is_spoiled);
-        if let Some((content, snapshot_version)) = copy.clone().zip(voiding.map(|id| id.version).or(stored)) {
+        let safe_inputs = if is_spoiled { self.context.saves.stored_inputs() } else { safe_inputs };
+        // If a view or a save has panicked, any of the hooks before it may be the cause.
+        let may_repeat = !is_spoiled && self.context.blame.has_hook_panicked();
+        let after_version = voiding.map(|id| id.version).or(stored);
+        let undone = Undone { messages: self.gate.inputs.undo(safe_inputs, may_repeat), after_version };
+        self.shared.restarts.keep_inputs(&self.core().room_id, &self.core().players(), undone);
+        if let Some((content, snapshot_version)) = copy.clone().zip(after_version) {
             self.shared.restarts.keep_copy(self.core().room_epoch(), snapshot_version, content);
         }
         if let Some((content, follows)) = copy.clone().zip(voiding) {

@@ -20,11 +20,12 @@ use crate::{
 
 impl RoomActor {
     /// Prepares the room's disposal: saves the state if any output is waiting for a save. Fails if this server may have
-    /// lost the room.
-    pub(super) async fn prepare_disposal(&mut self) -> Result<(), Ended> {
+    /// lost the room. Returns whether the end is saved, so that any later owner would end the room in the same way.
+    pub(super) async fn prepare_disposal(&mut self) -> Result<bool, Ended> {
         self.wait_for_lease().await?;
         self.collect_last_output();
         let mut pauses = Pauses::default();
+        let mut is_saved = false;
         // Save the room, because a save succeeds only if this server is still the owner. Unregistering is no proof of
         // ownership: that call also succeeds if another server has taken over the room and ended it.
         while self.gate.is_holding() && self.core().has_started() {
@@ -32,18 +33,21 @@ impl RoomActor {
                 Err(RoomError::Save(error)) if is_loss(&error) => return Err(Ended::Lost(error.to_string())),
                 Err(RoomError::Save(error)) if error.is_temporary() => {}
                 // Proceed even if the state cannot be saved: a removed room is never restored.
-                Ok(_) | Err(_) => break,
+                outcome => {
+                    is_saved = outcome.is_ok() && self.context.disposal.get().is_some();
+                    break;
+                }
             }
             tokio::select! {
                 () = pauses.wait() => {}
                 stop = wait_for_abandon(&mut self.receivers.stop) => return Err(stop.into()),
             }
         }
-        self.wait_for_lease().await
+        self.wait_for_lease().await.map(|()| is_saved)
     }
 
     /// Calls the last hooks, removes the room from the registry, and releases the held output.
-    pub(super) async fn dispose(&mut self, reason: &str) {
+    pub(super) async fn dispose(&mut self, reason: &str, is_saved: bool) {
         let players = self.core().players();
         self.show_last_state().await;
         self.queue_output();
@@ -74,6 +78,11 @@ impl RoomActor {
                 endings.keep(&self.shared, self.core());
             }
         } else if self.gate.is_holding() {
+            // Perhaps nobody else has ended the room. The players find its end when they return.
+            if let Some(mut endings) = endings.filter(|_| is_removed && is_saved) {
+                endings.players.iter_mut().for_each(|player| player.connection = None);
+                endings.keep(&self.shared, self.core());
+            }
             let lost = left_message(&self.core().room_id, "the room has another owner", true);
             for connection in players.iter().filter_map(crate::room::Player::connection) {
                 connection.send(lost.clone());

@@ -59,10 +59,12 @@ impl RoomActor {
             log.drop_all();
         }
         // Confirm ownership first: if the room has a new owner, the final hooks must run there.
-        if matches!(ended, Ended::Disposed(_))
-            && let Err(lost) = self.prepare_disposal().await
-        {
-            ended = lost;
+        let mut is_saved = false;
+        if matches!(ended, Ended::Disposed(_)) {
+            match self.prepare_disposal().await {
+                Ok(saved) => is_saved = saved,
+                Err(lost) => ended = lost,
+            }
         }
         self.end_copying(&ended);
         if matches!(ended, Ended::Lost(_)) {
@@ -79,7 +81,7 @@ impl RoomActor {
         // Set `ended` before notifying the players, so that an immediate retry sees that the room has ended.
         let _ = self.core().ended.set(ended.clone());
         match &ended {
-            Ended::Disposed(reason) => self.dispose(reason).await,
+            Ended::Disposed(reason) => self.dispose(reason, is_saved).await,
             Ended::Failed(reason) => {
                 self.tell_players(reason, false);
                 self.wait_for_recorded_entry().await;

@@ -33,6 +33,8 @@ pub(in crate::room::actor) enum Timer {
     Tick,
     /// A snapshot may be due.
     Snapshot,
+    /// A snapshot is due in place of a copy.
+    EarlySnapshot,
     /// A copy for the standby is due.
     Copy,
     /// A player's grace period is over.
@@ -43,6 +45,8 @@ pub(in crate::room::actor) enum Timer {
     Patch,
     /// The flush interval has ended.
     Flush,
+    /// Sends have waited long enough for a copy.
+    Acknowledge,
     /// A timer of the game may be due.
     Game,
     /// The room may fall asleep.
@@ -61,6 +65,9 @@ pub(in crate::room::actor) struct Timers {
     tick_advance: Duration,
     pub(in crate::room::actor) ticks: Ticks,
     snapshot: Option<Instant>,
+    pub(in crate::room::actor) early_snapshot: Option<Instant>,
+    /// No early snapshot comes before this.
+    snapshot_kept_until: Option<Instant>,
     snapshot_group: Option<SnapshotGroup>,
     /// Whether the next snapshot comes earlier than usual.
     saves_soon: bool,
@@ -70,8 +77,13 @@ pub(in crate::room::actor) struct Timers {
     pub(in crate::room::actor) patch: Option<Instant>,
     /// When to flush buffered messages.
     pub(in crate::room::actor) flush: Option<Instant>,
+    pub(in crate::room::actor) acknowledge: Option<Instant>,
     /// When to check the game's timers.
     pub(in crate::room::actor) game: Option<Instant>,
+    /// The server's time without a lease, as far as the game's timers include it.
+    pub(in crate::room::actor) paused_ms: u64,
+    /// How long the room has just waited for a save, or its process has stood still.
+    pub(in crate::room::actor) pause: Duration,
     /// Number of game timers that were overdue at the room's start and have not fired yet.
     pub(in crate::room::actor) overdue: usize,
     tick_period: Option<Duration>,
@@ -88,13 +100,18 @@ impl Timers {
             tick_advance: Duration::ZERO,
             ticks: Ticks::new(tick_period.unwrap_or_default(), Instant::now()),
             snapshot: None,
+            early_snapshot: None,
+            snapshot_kept_until: None,
             snapshot_group: None,
             saves_soon: false,
             copy: None,
             grace: None,
             patch: None,
             flush: None,
+            acknowledge: None,
             game: None,
+            paused_ms: 0,
+            pause: Duration::ZERO,
             overdue: 0,
             tick_period,
             snapshot_period: (!snapshot_interval.is_zero()).then_some(SNAPSHOT_INTERVAL.cap(snapshot_interval)),
@@ -149,6 +166,16 @@ impl Timers {
     /// Postpones the next periodic snapshot by up to one period, so that it comes no sooner than after `time`.
     pub(in crate::room::actor) fn keep_snapshot_for(&mut self, time: Duration) {
         self.snapshot = self.snapshot.max(self.snapshot_period.map(|period| Instant::now() + period.min(time)));
+        self.snapshot_kept_until = Some(Instant::now() + time);
+    }
+
+    /// Plans an early snapshot, unless there is one. `plan` gets the time until the next periodic one.
+    pub(in crate::room::actor) fn save_early(&mut self, plan: impl FnOnce(Duration, Instant) -> Option<Instant>) {
+        if let Some(periodic) = self.snapshot.filter(|_| self.early_snapshot.is_none()) {
+            let now = Instant::now();
+            let planned = plan(periodic.saturating_duration_since(now), now).unwrap_or(periodic);
+            self.early_snapshot = Some(planned).max(self.snapshot_kept_until);
+        }
     }
 
     /// Moves the next snapshot to the time of a group, or away from it if the room has grown. Call after each snapshot.
@@ -188,7 +215,9 @@ impl Timers {
                 let advance = std::mem::take(&mut self.tick_advance);
                 self.tick = self.tick_period.map(|period| repeat(time, period) - advance);
             }
+            Timer::EarlySnapshot => self.early_snapshot = None,
             Timer::Snapshot => {
+                self.early_snapshot = None;
                 let next = self.snapshot_period.map(|period| repeat(time, period));
                 self.snapshot = if std::mem::take(&mut self.saves_soon) { self.snapshots(Duration::MAX) } else { next };
             }
@@ -201,11 +230,13 @@ impl Timers {
         let timers = [
             (self.tick, Timer::Tick),
             (self.snapshot, Timer::Snapshot),
+            (self.early_snapshot, Timer::EarlySnapshot),
             (self.copy, Timer::Copy),
             (self.grace, Timer::Grace),
             (empty.vacancy_check(), Timer::Vacancy),
             (self.patch, Timer::Patch),
             (self.flush, Timer::Flush),
+            (self.acknowledge, Timer::Acknowledge),
             (self.game, Timer::Game),
             (empty.sleep_check(), Timer::Sleep),
             (empty.use_check(), Timer::Unused),

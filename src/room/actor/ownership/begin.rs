@@ -123,7 +123,15 @@ impl RoomActor {
         self.core().begun.cancel();
         self.begin_copy_trial();
         if self.context.is_after_panic {
-            self.shared.restarts.restarted(&self.core().room_id);
+            let undone = self.shared.restarts.restarted(&self.core().room_id);
+            for (player_id, message) in undone.messages {
+                let Some(player) = self.core().player(&player_id) else { continue };
+                if undone.after_version == self.context.saves.stored_version() {
+                    self.gate.inputs.add_undone(player, message);
+                } else {
+                    message.give_up(&player);
+                }
+            }
         }
         self.shared.tally.started();
         if self.core().player_count() == 0 {

@@ -14,6 +14,7 @@ impl RoomActor {
             Box::pin(self.wait_for_renewal()).await?;
             self.timers.resume_after_pause();
         }
+        self.extend_game_timers();
         self.core().saved_for_stop.clear();
         Ok(())
     }

@@ -11,6 +11,7 @@ use crate::{
     protocol::PlayerInput,
     registry::Rejection,
     room::{
+        PlayerMessage,
         actor::RoomActor,
         core::{Ended, RoomCore},
         migration::Forwarded,
@@ -38,9 +39,8 @@ impl RoomActor {
         let Some(player) = self.core().player(item.player_id()).filter(|player| !player.connected()) else { return };
         match item {
             Forwarded::Message { message_type, data, text, send, .. } => {
-                if send.is_none_or(|number| player.count_send(number, None)) {
-                    self.deliver(&player, PlayerInput { message_type, data, text }).await;
-                }
+                let mut message = PlayerMessage::new(PlayerInput { message_type, data, text }, None).numbered(send);
+                self.handle_input(player, &mut message).await;
             }
             Forwarded::Leave { player_id, reason } => self.remove(&player_id, &reason).await,
         }

@@ -3,11 +3,12 @@
 use std::{collections::HashMap, sync::Arc};
 
 use crate::{
-    model::{SeatId, TokenHash},
+    model::{Seat, SeatId, SeatState, TokenHash},
     room::{
-        LastView, Player, Received, SessionToken,
+        LastView, Player, Received, SessionToken, Way,
         actor::{HookOf, RoomActor, guard_call},
         endings::{self, Endings, PlayerEnding},
+        output::packets::left_message,
     },
 };
 
@@ -24,9 +25,10 @@ pub(in crate::room::actor) struct Kicks {
 type StoredTokens = Option<HashMap<SeatId, TokenHash>>;
 
 impl RoomActor {
-    /// Takes the endings of all players. Call before `on_leave` changes the state.
+    /// Takes the endings of all seats. Call before `on_leave` changes the state.
     pub(in crate::room::actor) async fn take_endings(&mut self, players: &[Player], reason: &str) -> Option<Endings> {
-        if players.is_empty() {
+        let undone = self.undone_seats().await;
+        if players.is_empty() && undone.is_empty() {
             return None;
         }
         let _permit = self.wait_for_permit_and_lease("view").await?;
@@ -37,7 +39,40 @@ impl RoomActor {
                 endings.players.push(self.ending_of(player, token, reason));
             }
         }
+        for Seat { seat_id, player_id, token, .. } in undone {
+            let recent = self
+                .context
+                .recent()
+                .lock()
+                .map_or_default(|mut log| log.last_packet_since_rollback(&player_id, seat_id));
+            endings.players.extend(token.map(|token| PlayerEnding {
+                player_id,
+                seat_id,
+                token,
+                connection: None,
+                own: Some(LastView::default()),
+                recent: Some(recent),
+                rollback: Some(self.rollback_id()),
+                left: left_message(&self.core().room_id, reason, false),
+            }));
+        }
         Some(endings)
+    }
+
+    /// The seats whose join a rollback has undone, and whose players have not returned since.
+    async fn undone_seats(&mut self) -> Vec<Seat> {
+        let shared = Arc::clone(&self.shared);
+        let core = Arc::clone(self.handle.core_arc());
+        let Some(registry) = shared.adapter.internal().filter(|_| self.has_rolled_back()) else { return Vec::new() };
+        // Those who have left, or were kicked, must not count.
+        shared.seat_releases.flush().await;
+        let mut seats = registry.seats(&core.room_id).await.unwrap_or_default();
+        seats.retain(|seat| {
+            seat.state != SeatState::Held
+                && core.player(&seat.player_id).is_none()
+                && core.applicants.lock().get(&seat.seat_id).is_none_or(|way| *way == Way::Token)
+        });
+        seats
     }
 
     /// Takes the ending of a player who is about to be kicked, and sends it the views that it lacks.
@@ -77,8 +112,16 @@ impl RoomActor {
         let (player_id, seat_id) = (player.id().clone(), player.seat_id());
         // A game that kicks a player as it joins must not show it the state.
         let own = Some(self.last_view(Some(player))).filter(|own| own.received != Received::Nothing);
-        let (recent, left) = endings::last_messages(player, reason);
-        PlayerEnding { player_id, seat_id, token, connection: player.connection(), own, recent, left }
+        PlayerEnding {
+            player_id,
+            seat_id,
+            token,
+            connection: player.connection(),
+            own,
+            recent: Some(player.last_recent()),
+            rollback: player.counts().rollback,
+            left: left_message(player.room_id(), reason, false),
+        }
     }
 
     /// A view that fails is left out.

@@ -108,6 +108,10 @@ impl RoomActor {
             let _ = entry.reply.send(Err(JoinError::Unavailable("the connection has ended".to_owned())));
             return;
         }
+        if player.has_newer_connection_than(&entry.connection) {
+            let _ = entry.reply.send(Err(JoinError::Unavailable("the player has a newer connection".to_owned())));
+            return;
+        }
         self.absent.away.remove(&entry.seat_id);
         let text = entry.token.text(&self.core().room_id);
         let older = player.connect(entry.connection.clone(), text);
@@ -157,6 +161,7 @@ impl RoomActor {
         core.insert(player.clone());
         if self.is_undone_join(entry) {
             player.set_counts(Counts::default());
+            player.set_rollback(Some(self.rollback_id()));
             if let Some(mut log) = self.context.recent().lock() {
                 log.backdate_seat(player.id());
             }
@@ -170,14 +175,14 @@ impl RoomActor {
 
     /// Whether a player that the room lacks has joined before, and not only had its seat reserved.
     fn is_undone_join(&self, entry: &SeatEntry) -> bool {
-        entry.connection.arrival().remembers
-            && (self.context.is_rolled_back || self.context.recent().lock().is_some_and(|log| log.has_rollback()))
+        entry.connection.arrival().remembers && self.has_rolled_back()
     }
 
     /// Sends the join or reconnect response to an admitted player, ahead of the messages that the hook sent.
     async fn send_response(&mut self, player: &Player, entry: SeatEntry) {
         self.note_entry();
         self.start_grace_of_others();
+        self.plan_game_timer();
         self.context.with_calls(|calls| calls.set_room_idle(false));
         let has_sent_state = self.context.state_sent_to.take().is_some_and(|sent_to| sent_to == *player.id());
         // Godot's addons from before `listShifts` would then return from the join without signalling that state.
@@ -195,7 +200,7 @@ impl RoomActor {
         if let Some(response) = (entry.respond)(&joined) {
             entry.connection.send(response);
         }
-        self.tell_player_of_rollback(entry.seat_id, &entry.connection);
+        self.tell_player_of_rollback(player, &entry.connection);
         let _ = entry.reply.send(Ok(joined));
     }
 

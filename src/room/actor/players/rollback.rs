@@ -2,58 +2,79 @@
 
 use std::collections::BTreeSet;
 
+use rand::RngExt;
 use serde_json::json;
 use tokio::time::Instant;
 
 use crate::{
     model::SeatId,
-    protocol::message::{RESTORED, SAVED},
+    protocol::message::SAVED,
     room::{
         Connection, Outgoing, Player,
         actor::{RoomActor, ownership::begin::MOVE_GRACE},
+        output::packets::restored_message,
     },
+    util::test_mode::NodeRng,
 };
 
-/// Tracks which players must be notified that the room was rolled back to a copy or snapshot.
+/// The return to a copy or snapshot with which this run has begun.
 pub(in crate::room::actor) struct Rollback {
+    /// Lets clients tell a repeated notice from a new one. The room's epoch would not: a panic keeps it.
+    id: u64,
     at: Instant,
-    /// Seats of the players who joined before the rollback and have not been notified yet.
-    untold: BTreeSet<SeatId>,
+    /// The seats that are returning, and that the restored state lacks.
+    lacking: BTreeSet<SeatId>,
 }
 
 impl RoomActor {
     /// Marks all current players for a rollback notification. Call once the restored players are in the room.
     pub(in crate::room::actor) fn note_rollback(&mut self) {
         self.context.is_rolled_back = true;
-        let untold = self.core().players().iter().map(Player::seat_id).collect();
-        self.absent.rollback = Some(Rollback { at: Instant::now(), untold });
+        let id = new_id();
+        self.core().players().iter().for_each(|player| player.set_rollback(Some(id)));
+        self.absent.rollback = Some(Rollback { id, at: Instant::now(), lacking: BTreeSet::new() });
+    }
+
+    /// Whether this run or an earlier one has begun with a rollback.
+    pub(super) fn has_rolled_back(&self) -> bool {
+        self.context.is_rolled_back || self.context.recent().lock().is_some_and(|log| log.has_rollback())
+    }
+
+    /// The id for a player whose join a rollback has undone, in this run or an earlier one.
+    pub(super) fn rollback_id(&self) -> u64 {
+        self.absent.rollback.as_ref().map_or_else(new_id, |rollback| rollback.id)
     }
 
     /// Marks a player for a rollback notification. Used for players who had a seat but are missing from the restored
     /// state.
     pub(super) fn include_in_rollback(&mut self, seat_id: SeatId) {
         if let Some(rollback) = &mut self.absent.rollback {
-            rollback.untold.insert(seat_id);
+            rollback.lacking.insert(seat_id);
         }
     }
 
-    /// Notifies a player of the rollback on its first reconnect. Call after the join response and before the room's
+    /// Notifies a returning player of its seat's latest rollback. Call after the join response and before the room's
     /// first message.
-    pub(super) fn tell_player_of_rollback(&mut self, seat_id: SeatId, connection: &Connection) {
-        let epoch = self.core().epoch();
-        if let Some(Rollback { untold, .. }) = &mut self.absent.rollback
-            && untold.contains(&seat_id)
-            && connection.send(Outgoing::message(RESTORED, json!({ "epoch": epoch })))
+    pub(super) fn tell_player_of_rollback(&mut self, player: &Player, connection: &Connection) {
+        if let Some(Rollback { id, lacking, .. }) = &mut self.absent.rollback
+            && lacking.remove(&player.seat_id())
         {
-            untold.remove(&seat_id);
+            player.set_rollback(Some(*id));
+        }
+        // Only a client that counts is known to skip repetitions.
+        if player.counts().rollback.is_some_and(|id| connection.send(restored_message(id)))
+            && !connection.arrival().counts
+        {
+            player.set_rollback(None);
         }
     }
 
-    /// Notifies a spectator of a rollback within the last `MOVE_GRACE`. New spectators are notified too, because the
-    /// room does not remember who was watching.
+    /// Notifies a spectator of this run's rollback, or only of a recent one if its client cannot skip repetitions. New
+    /// spectators are notified too, because the room does not remember who was watching.
     pub(super) fn tell_spectator_of_rollback(&self, connection: &Connection) {
-        if self.absent.rollback.as_ref().is_some_and(|rollback| rollback.at.elapsed() < MOVE_GRACE) {
-            connection.send(Outgoing::message(RESTORED, json!({ "epoch": self.core().epoch() })));
+        let is_due = |rollback: &&Rollback| connection.arrival().counts || rollback.at.elapsed() < MOVE_GRACE;
+        if let Some(rollback) = self.absent.rollback.as_ref().filter(is_due) {
+            connection.send(restored_message(rollback.id));
         }
     }
 
@@ -65,4 +86,9 @@ impl RoomActor {
             player.send_outgoing(&saved);
         }
     }
+}
+
+/// Every client's numbers hold 31 bits.
+fn new_id() -> u64 {
+    NodeRng.random_range(1..1 << 31)
 }

@@ -2,8 +2,11 @@
 //!
 //! | the room | copies |
 //! |---|---|
+//! | has answered a request, or acknowledged a send that no copy has | before its next hook, within a larger budget |
 //! | has a small state, and runs hooks less often than its copy rate | before each hook |
-//! | any other | after it has answered a player's request, and otherwise at its copy rate |
+//! | any other | at its copy rate |
+//!
+//! A busy room acknowledges sends only after its next copy.
 
 use std::time::Duration;
 
@@ -15,19 +18,28 @@ use crate::util::rate::Budget;
 pub(super) const PAUSE_FACTOR: u32 = 100;
 /// Lets a room that has been idle copy for 100 ms at once.
 const CPU_BURST: Duration = Duration::from_secs(10);
+/// The same two for the copies that players are owed, which may take 10 % of a core.
+const OWED_PAUSE_FACTOR: u32 = 10;
+const OWED_CPU_BURST: Duration = Duration::from_secs(1);
+/// How long a send waits for a copy that the room takes anyway, unless those are rarer.
+const ACKNOWLEDGEMENT_WAIT: Duration = Duration::from_millis(500);
 /// How many hooks a room may run at once before it counts as busy.
 const HOOKS_BURST: u32 = 32;
 /// Copying a larger state can cost more than the hook that follows.
 const SMALL_BYTES: usize = 16 * 1024;
 
 #[derive(Debug, Default)]
-pub(super) struct CopyPace {
+pub(in crate::room::actor) struct CopyPace {
     hooks: Budget,
     cpu: Budget,
+    owed_cpu: Budget,
+    /// The time of the last copy.
+    cost: Duration,
     copied_at: Option<Instant>,
     /// How many hooks had begun at the last copy.
     copied_hooks: u64,
-    has_new_answer: bool,
+    is_owed: bool,
+    is_busy: bool,
     is_large: bool,
 }
 
@@ -35,27 +47,50 @@ impl CopyPace {
     /// Call before each hook. `has_timer` says that the copies for the standby already keep up the copy rate.
     pub(super) fn is_due(&mut self, now: Instant, hooks_begun: u64, period: Duration, has_timer: bool) -> bool {
         let burst = period * HOOKS_BURST;
-        let is_busy = !self.hooks.debt(now, burst).is_zero();
+        self.is_busy = !self.hooks.debt(now, burst).is_zero();
         // The debt passes the burst, or a busy room would count as quiet once in each period.
         if self.hooks.debt(now, burst + period * 4).is_zero() {
             self.hooks.spend(now, period);
         }
         let is_old = !has_timer && self.copied_at.is_none_or(|time| now >= time + period);
+        let is_wanted = !(self.is_busy || self.is_large) || is_old;
         hooks_begun != self.copied_hooks
-            && (!(is_busy || self.is_large) || self.has_new_answer || is_old)
-            && self.cpu.debt(now, CPU_BURST).is_zero()
+            && ((self.is_owed && self.can_afford(now)) || (is_wanted && self.cpu.debt(now, CPU_BURST).is_zero()))
     }
 
-    pub(super) fn answered(&mut self) {
-        self.has_new_answer = true;
+    /// Makes a copy due before the first hook at which the room [can afford](Self::can_afford) it.
+    pub(in crate::room::actor) fn owe_copy(&mut self) {
+        self.is_owed = true;
+    }
+
+    /// Stays true until the next copy.
+    pub(in crate::room::actor) fn can_afford(&self, now: Instant) -> bool {
+        self.owed_cpu.debt(now, OWED_CPU_BURST).is_zero()
+    }
+
+    pub(in crate::room::actor) fn is_busy(&self) -> bool {
+        self.is_busy
+    }
+
+    /// How many hooks have begun since the last copy.
+    pub(in crate::room::actor) fn uncopied(&self, hooks_begun: u64) -> u64 {
+        hooks_begun - self.copied_hooks
+    }
+
+    pub(in crate::room::actor) fn acknowledgement_wait(&self) -> Duration {
+        ACKNOWLEDGEMENT_WAIT + self.cost * PAUSE_FACTOR
     }
 
     /// Call after each copy, including a failed one and one for the standby.
     pub(super) fn copied(&mut self, now: Instant, hooks_begun: u64, cost: Duration, bytes: usize) {
-        self.cpu.spend(now, cost * PAUSE_FACTOR);
+        if std::mem::take(&mut self.is_owed) {
+            self.owed_cpu.spend(now, cost * OWED_PAUSE_FACTOR);
+        } else {
+            self.cpu.spend(now, cost * PAUSE_FACTOR);
+        }
+        self.cost = cost;
         self.copied_at = Some(now);
         self.copied_hooks = hooks_begun;
-        self.has_new_answer = false;
         self.is_large = bytes > SMALL_BYTES;
     }
 
@@ -107,7 +142,7 @@ mod tests {
                 }
                 self.hooks += 1;
                 if self.answers {
-                    self.pace.answered();
+                    self.pace.owe_copy();
                 }
             }
             copies
@@ -145,8 +180,15 @@ mod tests {
 
     #[test]
     fn costly_copies_take_a_hundredth_of_the_time() {
-        let mut room = Room { cost: MS * 10, answers: true, ..Room::new() };
+        let mut room = Room { cost: MS * 10, ..Room::new() };
         assert_eq!(room.copies(100, Duration::ZERO), 11);
         assert_eq!(room.copies(1000, PERIOD), 100);
+    }
+
+    #[test]
+    fn copies_after_answers_take_a_tenth_of_the_time() {
+        let mut room = Room { cost: MS * 10, bytes: SMALL_BYTES + 1, has_timer: true, answers: true, ..Room::new() };
+        assert_eq!(room.copies(1000, PERIOD), 1000);
+        assert!((100..=110).contains(&room.copies(10_000, MS)), "100 in 10 s, and a burst of ten");
     }
 }

@@ -48,8 +48,10 @@ pub(in crate::room::actor) struct Copying {
     /// Time of the first hook call after the standby's last copy.
     changed_at: Option<Instant>,
     not_before: Instant,
-    pace: CopyPace,
+    pub(in crate::room::actor) pace: CopyPace,
     writer: CopyWriter,
+    /// The CPU time of the last snapshot; `None` if a snapshot would end with this process, and so is no use for a crash.
+    snapshot_cost: Option<Duration>,
     is_on_trial: bool,
     failures: CopyFailures,
 }
@@ -64,6 +66,11 @@ impl Copying {
             not_before: Instant::now(),
             pace: CopyPace::default(),
             writer: CopyWriter::default(),
+            snapshot_cost: shared
+                .adapter
+                .internal()
+                .is_none_or(crate::adapter::InternalRegistry::outlives_process)
+                .then_some(Duration::ZERO),
             is_on_trial: false,
             failures: CopyFailures::default(),
         }))
@@ -77,9 +84,8 @@ impl Copying {
         Some(self.standby.as_ref()?.next_moment(&self.core.room_id, self.period, self.not_before.max(Instant::now())))
     }
 
-    /// Records that the last hook has answered a player's request.
-    pub(in crate::room::actor) fn answered(&mut self) {
-        self.pace.answered();
+    pub(super) fn snapshot_taken(&mut self, cost: Duration) {
+        self.snapshot_cost = self.snapshot_cost.and(Some(cost));
     }
 
     /// Call once the hooks of a restore have run.
@@ -135,7 +141,8 @@ impl RoomActor {
         self.copying.as_ref().is_some_and(|copying| copying.is_on_trial)
     }
 
-    /// Schedules a copy for the standby, now or once the server has a standby. Call whenever a hook may change the state.
+    /// Schedules a copy for the standby, now or once the server has a standby, and until then a snapshot. Call whenever
+    /// a hook may change the state.
     pub(in crate::room::actor) fn copy_soon(&mut self) {
         let Some(copying) = self.copying.as_mut().filter(|copying| copying.changed_at.is_none()) else { return };
         // Set the flag first, so that a standby which arrives right after the check finds it.
@@ -144,7 +151,17 @@ impl RoomActor {
             copying.core.awaits_standby.store(false, Ordering::Relaxed);
             copying.changed_at = Some(Instant::now());
             self.timers.copy = copying.next_moment();
+        } else {
+            self.save_in_place_of_copy();
         }
+    }
+
+    fn save_in_place_of_copy(&mut self) {
+        let Some(cost) = self.copying.as_ref().and_then(|copying| copying.snapshot_cost) else { return };
+        let (shared, core) = (&self.shared, self.handle.core());
+        self.timers.save_early(|within, now| {
+            shared.early_saves.plan(core.stats.lock().state_bytes.unwrap_or(0), cost, within, now)
+        });
     }
 
     /// Sends a copy to the standby when the copy timer fires.
@@ -164,6 +181,9 @@ impl RoomActor {
         let Some(changed_at) = copying.changed_at.take().filter(|_| !follows.is_empty()) else { return };
         let Some(standby) = copying.standby.clone() else { return };
         let room = copying.core.room_epoch();
+        if !standby.keeps_copies() {
+            self.save_in_place_of_copy();
+        }
         let began = Instant::now();
         let content = self.take_copy(standby.takes_words(&room)).await;
         let Some(copying) = &mut self.copying else { return };

@@ -16,6 +16,7 @@ use crate::{
         AdapterError, AdapterResult, Consistency, DistributedAdapter, RawSnapshot, SnapshotContent, retry, retry_for,
     },
     model::{PlayerSnapshot, RoomSnapshot, SavedLogins},
+    platform::process::thread_cpu_time,
     registry::Rejection,
     room::{
         Player, RoomContext, RoomError, RoomHooks, SnapshotId,
@@ -59,7 +60,11 @@ impl RoomActor {
                     if permit.is_none() {
                         return;
                     }
+                    let began = (Instant::now(), thread_cpu_time());
                     let snapshot = self.take_snapshot(Purpose::Plain);
+                    if let Some(copying) = &mut self.copying {
+                        copying.snapshot_taken(began.0.elapsed().min(thread_cpu_time().saturating_sub(began.1)));
+                    }
                     let next = self.context.saves.taken(reason, snapshot, Instant::now());
                     if next.iter().all(|step| matches!(step, Step::Release | Step::Report(Ok(())))) {
                         // The state needs no write.
@@ -188,7 +193,12 @@ impl RoomActor {
         let logins = Player::logins(&core.players());
         core.stats.lock().state_bytes = Some(unsaved.snapshot.content.bytes());
         let calls = self.context.with_calls(|calls| calls.unstored());
+        let has_kicks = !core.pending_endings.is_empty();
         let task = async move {
+            if has_kicks {
+                // After a crash, a seat that the state lacks would pass for an undone join, and its player would be back.
+                shared.seat_releases.flush().await;
+            }
             // Players wait for a requested save, so it does not queue behind other rooms' periodic saves.
             let permit = match reason {
                 Reason::Periodic => shared.registry_permits.snapshot(unsaved.snapshot.content.bytes()).await,

@@ -1,6 +1,9 @@
 //! The messages that a room keeps within its limits, and which seats lack the dropped ones.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
 
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -15,9 +18,15 @@ const BYTES_MAX: usize = 16 * 1024;
 const LARGE_BYTES_MAX: usize = 2 * BYTES_MAX;
 /// Also the longest text that a copy can have in its cheap form.
 const SMALL_BYTES_MAX: usize = 1024;
+/// A type is rare while its small messages take no more than this.
+const RARE_BYTES_MAX: usize = BYTES_MAX / 16;
+/// More gaps in a row, for different receivers, become one for everybody. They would displace the rare messages.
+const GAPS_MAX: usize = 6;
+/// The limit of the rare messages that stay beyond `BYTES_MAX`, with the gaps between them.
+const SPARED_BYTES_MAX: usize = BYTES_MAX / 4;
 /// What a message counts for its id.
 const ID_BYTES: usize = 32;
-/// Stands in the place of a large message that is not kept.
+/// Stands in the place of a message that is not kept, while earlier ones are.
 pub(super) const MISSED_FIELDS: &str = r#""type":"$missed","data":{}"#;
 
 /// Reads what [`SavedLog`](super::SavedLog) writes.
@@ -26,7 +35,8 @@ pub(super) const MISSED_FIELDS: &str = r#""type":"$missed","data":{}"#;
 pub(crate) struct Kept {
     /// The number of the last message. It continues across runs, so that it can be compared with `Seat::joined`.
     pub(super) last: u64,
-    pub(super) messages: VecDeque<Message>,
+    /// Shared with the endings, which mostly are never written.
+    pub(super) messages: VecDeque<Arc<Message>>,
     pub(super) dropped: Option<DroppedBroadcasts>,
     /// A saved log leaves out the seats that are equal to the default one.
     #[serde(deserialize_with = "read_pairs")]
@@ -39,6 +49,11 @@ pub(crate) struct Kept {
     small_bytes: usize,
     #[serde(skip)]
     large_bytes: usize,
+    /// How many of the oldest messages are spared. They count in `spared_bytes` alone.
+    #[serde(skip)]
+    spared: usize,
+    #[serde(skip)]
+    spared_bytes: usize,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -102,21 +117,61 @@ impl Kept {
         let fields = if fields.len() + ID_BYTES > BYTES_MAX { MISSED_FIELDS } else { fields };
         let message = Message { id, to, fields: fields.into() };
         *self.bytes_like(&message) += message.bytes();
-        self.messages.push_back(message);
+        self.messages.push_back(Arc::new(message));
     }
 
-    /// Drops the oldest messages beyond the limits.
+    /// Drops the oldest messages beyond the limits, but spares those of rare types.
     pub(super) fn shrink(&mut self) {
         while self.large_bytes > LARGE_BYTES_MAX
             && let Some(oldest) = self.messages.iter_mut().find(|message| message.is_large())
         {
             self.large_bytes -= oldest.bytes();
-            oldest.fields = MISSED_FIELDS.into();
+            *oldest = oldest.gap(oldest.to.clone());
             self.small_bytes += oldest.bytes();
         }
         while self.small_bytes > BYTES_MAX {
+            self.spare_or_drop();
+        }
+        while self.spared_bytes > SPARED_BYTES_MAX || (self.spared > 0 && self.messages[0].is_gap()) {
             self.drop_oldest();
         }
+    }
+
+    /// Takes the oldest message that is not spared yet out of the limits.
+    fn spare_or_drop(&mut self) {
+        let mut message = Arc::clone(&self.messages[self.spared]);
+        let is_rare = self.is_rare(&message);
+        if !is_rare && self.spared == 0 {
+            return self.drop_oldest();
+        }
+        *self.bytes_like(&message) -= message.bytes();
+        if !is_rare {
+            // Of the gaps in a row, the last one stands for all that have its receivers.
+            let gaps = self.messages.range(..self.spared).rev().take_while(|earlier| earlier.is_gap()).count();
+            let same = (self.spared - gaps..self.spared).find(|place| self.messages[*place].to == message.to);
+            let (replaced, to) = match same {
+                Some(place) => (place..place + 1, message.to.clone()),
+                None if gaps < GAPS_MAX => (0..0, message.to.clone()),
+                None => (self.spared - gaps..self.spared, Receivers::AllBut(None)),
+            };
+            self.spared -= replaced.len();
+            self.spared_bytes -= self.messages.drain(replaced).map(|gap| gap.bytes()).sum::<usize>();
+            message = message.gap(to);
+        }
+        self.spared_bytes += message.bytes();
+        self.messages[self.spared] = message;
+        self.spared += 1;
+    }
+
+    fn is_rare(&self, message: &Message) -> bool {
+        // A quote within the type is escaped, so this finds its end.
+        let Some(end) = message.fields.find(r#"","data":"#) else { return false };
+        let start = &message.fields[..=end];
+        let mut same =
+            self.messages.range(self.spared..).filter(|other| !other.is_large() && other.fields.starts_with(start));
+        let fits =
+            |bytes: usize, other: &Arc<Message>| Some(bytes + other.bytes()).filter(|sum| *sum <= RARE_BYTES_MAX);
+        !message.is_large() && !message.is_gap() && same.try_fold(0, fits).is_some()
     }
 
     pub(super) fn drop_all(&mut self) {
@@ -127,13 +182,15 @@ impl Kept {
 
     /// Keeps only these messages. Nobody counts as lacking the others.
     pub(super) fn retain(&mut self, is_kept: impl Fn(&Message) -> bool) {
-        self.messages.retain(is_kept);
+        self.messages.retain(|message| is_kept(message));
         self.count_bytes();
     }
 
     pub(super) fn count_bytes(&mut self) {
-        let bytes = |is_large| self.messages.iter().filter(|one| one.is_large() == is_large).map(Message::bytes).sum();
+        let bytes =
+            |is_large| self.messages.iter().filter(|one| one.is_large() == is_large).map(|one| one.bytes()).sum();
         (self.small_bytes, self.large_bytes) = (bytes(false), bytes(true));
+        (self.spared, self.spared_bytes) = (0, 0);
     }
 
     /// Counts the messages that the seat's connections may have had as dropped.
@@ -156,7 +213,13 @@ impl Kept {
 
     fn drop_oldest(&mut self) {
         let Some(oldest) = self.messages.pop_front() else { return };
-        *self.bytes_like(&oldest) -= oldest.bytes();
+        if self.spared > 0 {
+            self.spared -= 1;
+            self.spared_bytes -= oldest.bytes();
+        } else {
+            *self.bytes_like(&oldest) -= oldest.bytes();
+        }
+        let oldest = Arc::unwrap_or_clone(oldest);
         match oldest.to {
             Receivers::AllBut(except) => {
                 self.dropped = Some(DroppedBroadcasts::after(self.dropped.take(), oldest.id, except));
@@ -175,6 +238,14 @@ impl Kept {
 }
 
 impl Message {
+    pub(super) fn is_gap(&self) -> bool {
+        &*self.fields == MISSED_FIELDS
+    }
+
+    fn gap(&self, to: Receivers) -> Arc<Self> {
+        Arc::new(Self { id: self.id.clone(), to, fields: MISSED_FIELDS.into() })
+    }
+
     pub(super) fn is_large(&self) -> bool {
         self.fields.len() > SMALL_BYTES_MAX
     }

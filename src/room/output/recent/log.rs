@@ -91,6 +91,15 @@ impl Log {
         self.packet(id).with_sent(away_after.unwrap_or(self.kept.last))
     }
 
+    /// Like [`last_packet`](Self::last_packet), for a seat whose join the latest rollback has undone.
+    pub(crate) fn last_packet_since_rollback(&mut self, id: &PlayerId, seat_id: SeatId) -> RecentPacket {
+        self.add_seat(id.clone(), seat_id);
+        self.backdate_seat(id);
+        let packet = self.last_packet(id);
+        self.kept.seats.remove(id);
+        packet
+    }
+
     /// A spectator gets no message again, and only learns whether it lacks one.
     pub(crate) fn spectator_packet(&self) -> RecentPacket {
         RecentPacket::new(self.kept.last_broadcast(), std::iter::empty())

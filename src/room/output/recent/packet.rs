@@ -1,9 +1,11 @@
 //! Writes messages with their ids, and `$recent`.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{json, value::RawValue};
 
-use super::kept::{Kept, MISSED_FIELDS, Message};
+use super::kept::{Kept, Message};
 use crate::{
     model::PlayerId,
     protocol::{MessageId, message::RECENT},
@@ -13,10 +15,10 @@ use crate::{
 const PACKET_START: &str = r#"[3,"RoomMessage",{"#;
 const PACKET_END: &str = "}]";
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct RecentPacket {
     dropped: Option<MessageId>,
-    messages: Vec<String>,
+    messages: Vec<Arc<Message>>,
     /// How many binary messages the client should have had.
     pub(in crate::room) binary: Option<u64>,
     /// The same for messages without an id.
@@ -38,7 +40,7 @@ struct Written<'a> {
 impl Kept {
     /// Refuses a log that an operator has broken, since clients could not read its `$recent`.
     pub(crate) fn check(&self) -> Result<(), String> {
-        let is_broken = |message: &&Message| serde_json::from_str::<IgnoredAny>(&message_json(message)).is_err();
+        let is_broken = |message: &&Arc<Message>| serde_json::from_str::<IgnoredAny>(&message_json(message)).is_err();
         self.messages
             .iter()
             .find(is_broken)
@@ -53,8 +55,8 @@ impl Kept {
 
 impl RecentPacket {
     /// Of several gaps in a row, only the last is named, so that the game gets one `$missed`.
-    pub(super) fn new<'a>(dropped: Option<&MessageId>, messages: impl Iterator<Item = &'a Message>) -> Self {
-        let is_gap = |message: &&Message| &*message.fields == MISSED_FIELDS;
+    pub(super) fn new<'a>(dropped: Option<&MessageId>, messages: impl Iterator<Item = &'a Arc<Message>>) -> Self {
+        let is_gap = |message: &&Arc<Message>| message.is_gap();
         let mut messages = messages.peekable();
         let mut packet = Self { dropped: dropped.cloned(), ..Self::default() };
         while let Some(gap) = messages.next_if(is_gap) {
@@ -62,7 +64,7 @@ impl RecentPacket {
         }
         while let Some(message) = messages.next() {
             if !(is_gap(&message) && messages.peek().is_some_and(is_gap)) {
-                packet.messages.push(message_json(message));
+                packet.messages.push(Arc::clone(message));
             }
         }
         packet
@@ -72,14 +74,24 @@ impl RecentPacket {
         Self { sent: Some(sent), ..self }
     }
 
+    /// Counts all messages as dropped. A client that has them reports no gap.
+    pub(crate) fn without_messages(&self) -> Self {
+        let dropped = self.messages.last().map(|message| &message.id).or(self.dropped.as_ref()).cloned();
+        Self { dropped, messages: Vec::new(), ..*self }
+    }
+
     /// Returns `None` if there is nothing to tell.
-    pub(crate) fn unless_empty(self) -> Option<Outgoing> {
+    pub(crate) fn unless_empty(&self) -> Option<Outgoing> {
         let has_counts = self.binary.max(self.plain) > Some(0);
         (has_counts || self.dropped.is_some() || !self.messages.is_empty()).then(|| self.write())
     }
 
-    pub(crate) fn write(self) -> Outgoing {
-        let Self { dropped, messages, binary, plain, sent } = self;
+    pub(crate) fn write(&self) -> Outgoing {
+        self.write_with(&self.messages.iter().map(|message| message_json(message)).collect::<Vec<_>>())
+    }
+
+    fn write_with(&self, messages: &[String]) -> Outgoing {
+        let Self { dropped, binary, plain, sent, .. } = self;
         let fields =
             [("dropped", json!(dropped)), ("binary", json!(binary)), ("plain", json!(plain)), ("sent", json!(sent))];
         let present = fields.into_iter().filter(|(_, value)| !value.is_null());
@@ -94,15 +106,16 @@ pub(crate) fn without_sent(packet: &Outgoing) -> Option<Outgoing> {
     let (_, _, Written { dropped, messages, binary, plain, sent }): (IgnoredAny, IgnoredAny, _) =
         serde_json::from_str(text).ok()?;
     let mut packet = RecentPacket { dropped, binary, plain, ..RecentPacket::default() };
+    let mut unsent = Vec::new();
     for message in messages {
         let id: MessageId = serde_json::from_str(message.get()).ok()?;
         if id.n <= sent {
             packet.dropped = Some(id);
         } else {
-            packet.messages.push(message.get().to_owned());
+            unsent.push(message.get().to_owned());
         }
     }
-    Some(packet.write())
+    Some(packet.write_with(&unsent))
 }
 
 fn message_json(Message { id, fields, .. }: &Message) -> String {

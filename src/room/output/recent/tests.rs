@@ -127,3 +127,20 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn frequent_messages_do_not_push_out_rare_ones() {
+    let ada: PlayerId = "ada".parse().unwrap();
+    let mut log = Log::new(Kept::default(), vec![(ada.clone(), SeatId::random())], false);
+    for number in 0..3_000 {
+        let message_type = if number % 1_000 == 5 { "chat" } else { ["shot", "hit"][number % 2] };
+        let except = (number % 3 == 0).then(|| "ben".parse().unwrap());
+        log.add(room_message(message_type, &json!(number)), Receivers::AllBut(except), false);
+    }
+    let Outgoing::Text(text) = log.packet(&ada).write() else { panic!("not a text") };
+    let packet: Value = serde_json::from_str(&text).unwrap();
+    let types = packet[2]["messages"].as_array().unwrap().iter().map(|message| message["type"].as_str().unwrap());
+    let types: Vec<_> = types.collect();
+    assert_eq!(types[..6], ["chat", "$missed", "chat", "$missed", "chat", "$missed"]);
+    assert!(types.len() > 280 && !types[6..].contains(&"$missed"), "the latest 16 KiB follow");
+}
