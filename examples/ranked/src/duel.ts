@@ -5,8 +5,6 @@ import type { Profile } from "./profile"
 
 const ROUNDS_TO_WIN = 2
 const ROUND_MS = 20_000
-/** A timer that is later than this shows that the room was paused. */
-const LATE_MS = 1000
 const POINTS_MAX = 32
 /** Each beats the one before it. */
 const SIGNS = ["rock", "paper", "scissors"]
@@ -25,8 +23,6 @@ export default defineRoom({
   state: (): State => ({ seats: [], round: 0, result: null }),
 
   onCreate: startClock,
-  // Timers run on while no server does, and an outage must not decide a round.
-  onRestore: startClock,
   onJoin(room, { id }, { name, skill }: Profile) {
     room.state.seats.push({ id, name, rating: skill, score: 0, sign: null, lastSign: null, isAway: false })
     if (room.state.seats.length < 2) return
@@ -54,7 +50,7 @@ export default defineRoom({
   },
   onTimer(room, name, data) {
     if (name === "forfeit") finish(room, seatOf(room.state, data))
-    else onDeadline(room, data)
+    else onDeadline(room)
   },
 
   view: (state) => ({ ...state, seats: state.seats.map(({ sign, ...seat }) => ({ ...seat, isReady: sign !== null })) }),
@@ -66,13 +62,12 @@ function seatOf(state: State, playerId: string) {
 
 /** One timer limits the wait for the opponent, and each round. */
 function startClock(room: Duel) {
-  room.setTimer("round", ROUND_MS, Date.now() + ROUND_MS)
+  room.setTimer("round", ROUND_MS)
 }
 
-function onDeadline(room: Duel, deadline: number) {
+function onDeadline(room: Duel) {
   const { seats, round } = room.state
-  if (Date.now() > deadline + LATE_MS) startClock(room)
-  else if (round === 0) room.dispose("Your opponent has not come. Please search again.")
+  if (round === 0) room.dispose("Your opponent has not come. Please search again.")
   else if (!room.players.some((player) => player.connected)) room.dispose("Both players were disconnected. The duel is not rated.")
   else if (seats.some((seat) => seat.sign)) endRound(room)
   else room.dispose("Nobody has played.")
