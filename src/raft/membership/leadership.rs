@@ -53,7 +53,12 @@ impl Leadership {
 
     /// Like [`hand_over`](Self::hand_over), but does not step down after a failure, which would wait for the disk.
     pub(in crate::raft) async fn hand_over_before_stop(&self) {
-        if let Some(successor) = self.least_lagging() {
+        let membership = self.raft.metrics().borrow_watched().membership_config.clone();
+        let others = self.successors().into_iter().map(|(node, _)| node).gather();
+        // Without a majority, the others cannot use a leader, and may be stopping too.
+        if is_quorum(&others, membership.get_joint_config())
+            && let Some(successor) = self.least_lagging()
+        {
             self.try_transfer(successor).await;
         }
     }
