@@ -188,6 +188,7 @@ impl Events {
             }
             PeerMessage::Sharing { awaits_absent } => self.hosting.on_sharing(sender, awaits_absent),
             PeerMessage::SharingOver {} => self.hosting.end_sharing(),
+            PeerMessage::Heartbeat { .. } => self.local.shared.lease.heartbeat_now.notify_one(),
             PeerMessage::Health(report) if *sender != self.local.options.server_id => {
                 self.health_reports.set(sender, Some(report));
             }

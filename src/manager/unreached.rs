@@ -13,7 +13,10 @@ use super::{
     link::{Link, Port},
     local_server::LocalServer,
 };
-use crate::health::{HealthProblem, ProblemKind};
+use crate::{
+    health::{HealthProblem, ProblemKind},
+    room::peers::PeerMessage,
+};
 
 /// Time between two reads of the heartbeat of a server that is not reached.
 const HEARTBEAT_CHECK: Duration = Duration::from_millis(500);
@@ -67,6 +70,11 @@ impl Watcher {
     async fn run(&self) -> Option<()> {
         let began = Instant::now();
         let first = self.last_heartbeat().await?;
+        if self.local.adapter.is_remote() {
+            // Its next heartbeat may be seconds away, and players wait meanwhile.
+            let to = self.link.server.server_id.clone();
+            self.local.shared.peers.send_soon(Some(to.clone()), PeerMessage::Heartbeat { to });
+        }
         let mut listed = None;
         loop {
             sleep(HEARTBEAT_CHECK).await;

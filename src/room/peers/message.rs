@@ -58,6 +58,9 @@ pub(crate) enum PeerMessage {
     /// The cluster runs, so no server need leave rooms to absent members.
     #[serde(rename = "roomraft:sharing-over")]
     SharingOver {},
+    /// Asks for a heartbeat now, which tells a cut link from a dead server.
+    #[serde(rename = "roomraft:heartbeat")]
+    Heartbeat { to: ServerId },
     /// The sender's own problems.
     #[serde(rename = "roomraft:health")]
     Health(HealthReport),
@@ -142,10 +145,11 @@ impl PeerMessage {
     }
 
     pub(super) fn recipient(&self) -> Option<&ServerId> {
-        if let Self::Start { to, .. } | Self::Attempt { to, .. } | Self::Export { to, .. } = self {
-            Some(to)
-        } else {
-            None
+        match self {
+            Self::Start { to, .. } | Self::Attempt { to, .. } | Self::Export { to, .. } | Self::Heartbeat { to } => {
+                Some(to)
+            }
+            _ => None,
         }
     }
 
