@@ -6,7 +6,11 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use roomraft::{game::hosted, prelude::*};
+use roomraft::{
+    adapter::{Consistency, RegistryBackend},
+    game::hosted,
+    prelude::*,
+};
 use tokio::{sync::Semaphore, time::sleep};
 
 use crate::fixtures::{
@@ -52,6 +56,7 @@ impl Chest {
 enum Input {
     Take,
     End,
+    SaveAndEnd,
     Fail,
 }
 
@@ -77,6 +82,10 @@ impl Room for Chest {
         match input {
             Input::Take => self.run(ctx, "on_input"),
             Input::End => ctx.dispose("it is over"),
+            Input::SaveAndEnd => {
+                ctx.save();
+                ctx.dispose("it is over");
+            }
             Input::Fail => ctx.set_metadata([("name", json!("x".repeat(20_000)))].into_iter().collect()),
         }
         Ok(())
@@ -174,47 +183,56 @@ async fn the_output_of_a_restored_room_waits_for_its_save() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn final_output_waits_until_the_room_is_unregistered() {
-    for payer in
-        [Payer("on_input", true), Payer("on_input", false), Payer("on_leave", false), Payer("on_dispose", false)]
-    {
+async fn output_of_the_last_hooks_waits_until_the_room_is_unregistered() {
+    for (hook, saves) in [("on_leave", false), ("on_dispose", false), ("on_leave", true), ("on_dispose", true)] {
+        let payer = Payer(hook, false);
         let Server { manager, flaky, ledger } = Server::start(Arc::default(), "s1", payer).await;
-        let (saves, removals, mut ann) = (close(&flaky.save_gate), close(&flaky.unregister_gate), Guest::new("ann"));
+        let (removals, mut ann) = (close(&flaky.unregister_gate), Guest::new("ann"));
         let room = ann.enter(&manager).await.room_id;
-        say(&manager, &ann, "take", Value::Null).await;
-        say(&manager, &ann, "end", Value::Null).await;
+        say(&manager, &ann, if saves { "saveAndEnd" } else { "end" }, Value::Null).await;
         sleep(Duration::from_secs(6)).await;
-        saves.add_permits(1);
         assert_eq!(output(&ledger, &mut ann).await, [""; 0], "{payer:?}");
         removals.add_permits(1);
-        let kinds = output(&ledger, &mut ann).await;
-        assert!(kinds.ends_with(&["message", "request", "work"]), "{payer:?}: {kinds:?}");
-        assert_eq!(kinds.contains(&"broadcast"), payer.0 == "on_input", "players have left before the last hooks");
+        assert_eq!(output(&ledger, &mut ann).await, ["message", "request", "work"], "{payer:?}");
         assert_eq!(record(manager.adapter(), &room).await, None);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn server_that_loses_its_lease_after_the_removal_still_stores_the_endings() {
-    use roomraft::adapter::{Consistency, RegistryBackend};
-
-    let lab = Lab::new().await;
-    let Server { manager, flaky, .. } = Server::start(lab.flaky(), "s1", Payer("on_input", true)).await;
-    let ann = Guest::new("ann");
-    let entered = ann.enter(&manager).await;
-    let reply = close(&flaky.unregistered_gate);
+async fn saved_end_is_told_once_it_is_saved() {
+    let Server { manager, flaky, ledger } = Server::start(Arc::default(), "s1", Payer("on_input", true)).await;
+    let (saves, mut ann) = (close(&flaky.save_gate), Guest::new("ann"));
+    close(&flaky.unregister_gate);
+    ann.enter(&manager).await;
     say(&manager, &ann, "take", Value::Null).await;
-    eventually("the removal", async || record(&lab.backend(), &entered.room_id).await.is_none()).await;
+    assert_eq!(output(&ledger, &mut ann).await, [""; 0]);
+    saves.add_permits(1);
+    assert_eq!(output(&ledger, &mut ann).await, ["broadcast", "message", "request", "work"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn room_with_a_saved_end_stays_until_its_endings_are_stored() {
+    let (lab, payer) = (Lab::new().await, Payer("on_input", true));
+    let Server { manager: first, flaky, .. } = Server::start(lab.flaky(), "s1", payer).await;
+    let mut ann = Guest::new("ann");
+    let room = ann.enter(&first).await.room_id;
+    close(&flaky.endings_gate);
+    say(&first, &ann, "take", Value::Null).await;
+    ann.next_of("$left").await;
+    sleep(Duration::from_secs(5)).await;
     flaky.silent.store(true, Ordering::SeqCst);
     lab.pass(16);
-    sleep(Duration::from_secs(16)).await;
-    flaky.silent.store(false, Ordering::SeqCst);
-    reply.add_permits(1);
-    eventually("the ending", async || {
-        let registry = flaky.view(Consistency::Local).await.expect("a registry");
-        registry.records().any(|record| record.key.ends_with(b".reason"))
-    })
-    .await;
+
+    let flaky = lab.flaky();
+    let endings = close(&flaky.endings_gate);
+    let second = Server::start(Arc::clone(&flaky), "s2", payer).await.manager;
+    sleep(Duration::from_secs(5)).await;
+    let owner = record(second.adapter(), &room).await.and_then(|room| room.server_id);
+    assert_eq!(owner.as_ref(), Some(&second.options().server_id), "the next owner waits too");
+    endings.add_permits(1);
+    eventually("the removal", async || record(second.adapter(), &room).await.is_none()).await;
+    let registry = flaky.view(Consistency::Local).await.expect("a registry");
+    assert!(registry.records().any(|record| record.key.ends_with(b".reason")));
 }
 
 #[tokio::test(start_paused = true)]
@@ -227,7 +245,7 @@ async fn takeover_during_disposal_duplicates_no_output() {
         first.save_snapshot(&entered.room_id).await.expect("saved");
         let gate = close(if is_saved { &flaky.unregister_gate } else { &flaky.save_gate });
         say(&first, &ann, "take", Value::Null).await;
-        assert_eq!(output(&ledger, &mut ann).await, [""; 0]);
+        assert_eq!(output(&ledger, &mut ann).await.len(), if is_saved { 4 } else { 0 });
 
         flaky.silent.store(true, Ordering::SeqCst);
         lab.pass(16);

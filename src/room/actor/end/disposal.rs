@@ -1,16 +1,17 @@
 //! Ends a room for good.
 //!
-//! Until the registry has removed the room, the room can still be restored after a crash. Output that waits for a save
-//! must therefore also wait for the removal.
+//! Until the registry has removed the room, a crash restores it. A saved end is then carried out again, so the room stays
+//! until every player has read it or has a stored ending. Other output that waits for a save also waits for the removal.
 
-use std::{pin::pin, sync::Arc};
+use std::{collections::HashSet, pin::pin, sync::Arc};
 
 use crate::{
     adapter::{Pauses, retry},
     room::{
-        Effect, RoomError,
+        Effect, Player, RoomError,
         actor::{Hook, Purpose, RoomActor, is_loss, wait_for_abandon},
         core::{Ended, RoomCore},
+        endings::Endings,
         output::packets::left_message,
         services::PendingCall,
         shared::Shared,
@@ -25,7 +26,7 @@ impl RoomActor {
         self.wait_for_lease().await?;
         self.collect_last_output();
         let mut pauses = Pauses::default();
-        let mut is_saved = false;
+        let mut is_saved = self.context.has_saved_end && !self.gate.is_holding();
         // Save the room, because a save succeeds only if this server is still the owner. Unregistering is no proof of
         // ownership: that call also succeeds if another server has taken over the room and ended it.
         while self.gate.is_holding() && self.core().has_started() {
@@ -34,7 +35,7 @@ impl RoomActor {
                 Err(RoomError::Save(error)) if error.is_temporary() => {}
                 // Proceed even if the state cannot be saved: a removed room is never restored.
                 outcome => {
-                    is_saved = outcome.is_ok() && self.context.disposal.get().is_some();
+                    is_saved = outcome.is_ok() && self.room.is_game() && self.context.disposal.get().is_some();
                     break;
                 }
             }
@@ -55,12 +56,21 @@ impl RoomActor {
             // The removal leaves a mark only if the room has seats.
             self.mark_pending_endings().await;
         }
-        let endings = self.take_endings(&players, reason).await;
+        let mut endings = self.take_endings(&players, reason).await;
+        self.tell_players(reason, false);
+        let saved_batches = is_saved.then(|| self.gate.hold_apart());
         self.call_last_hooks(reason).await;
         self.collect_last_output();
-        if self.is_still_owner().await {
+        let is_owner = self.is_still_owner().await;
+        if is_owner {
             self.gate.open();
             self.queue_output();
+        }
+        if let Some(batches) = saved_batches {
+            if !is_owner {
+                return self.send_to_next_owner(&players);
+            }
+            self.release_saved_end(batches, &players, endings.take()).await;
         }
         let calls = self.context.with_calls(|calls| calls.unstored());
         self.wait_for_recorded_entry().await;
@@ -77,22 +87,34 @@ impl RoomActor {
             if let Some(endings) = endings {
                 endings.keep(&self.shared, self.core());
             }
-        } else if self.gate.is_holding() {
-            // Perhaps nobody else has ended the room. The players find its end when they return.
-            if let Some(mut endings) = endings.filter(|_| is_removed && is_saved) {
-                endings.players.iter_mut().for_each(|player| player.connection = None);
-                endings.keep(&self.shared, self.core());
-            }
-            let lost = left_message(&self.core().room_id, "the room has another owner", true);
-            for connection in players.iter().filter_map(crate::room::Player::connection) {
-                connection.send(lost.clone());
-            }
+        } else if self.gate.is_holding() && !is_saved {
+            self.send_to_next_owner(&players);
+        }
+    }
+
+    /// Releases the output up to `$left`, and waits until no player can miss it.
+    async fn release_saved_end(&mut self, batches: usize, players: &[Player], endings: Option<Endings>) {
+        for _ in 0..batches {
+            self.release_batch();
+        }
+        // They may be in another room by the time of the removal.
+        let told: HashSet<_> = players.iter().filter_map(|player| Some(player.connection()?.id())).collect();
+        self.core().outbox.discard_if(|connection| told.contains(&connection));
+        if let Some(endings) = endings {
+            endings.keep(&self.shared, self.core());
+        }
+        self.core().pending_endings.wait().await;
+    }
+
+    fn send_to_next_owner(&self, players: &[Player]) {
+        let lost = left_message(&self.core().room_id, "the room has another owner", true);
+        for connection in players.iter().filter_map(Player::connection) {
+            connection.send(lost.clone());
         }
     }
 
     /// Calls `on_leave` for each player, then `on_dispose`. If an `on_leave` times out, skips the remaining players.
     async fn call_last_hooks(&mut self, reason: &str) {
-        self.tell_players(reason, false);
         for player in self.core().players() {
             self.core().remove(player.id());
             self.shared.sessions.remove(player.id(), self.core());
