@@ -63,6 +63,11 @@ impl Backend {
         self.internal()?.remote()
     }
 
+    /// Whether what it stores outlasts a crash of this process. An adapter without extras is taken to.
+    pub(crate) fn outlives_process(&self) -> bool {
+        self.internal().is_none_or(InternalRegistry::outlives_process)
+    }
+
     /// Whether even a local read is a request to another process.
     pub(crate) fn is_remote(&self) -> bool {
         self.remote_registry().is_some()

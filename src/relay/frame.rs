@@ -18,6 +18,8 @@ use crate::{
 pub(super) const VERSION: u32 = 8;
 /// The version of 0.2.0.
 pub(super) const VERSION_MIN: u32 = 7;
+/// The first version with [`ToGateway::Acknowledged`].
+pub(super) const ACKNOWLEDGES_FROM: u32 = 8;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use quinn::SendStream;
 use tokio::{sync::Notify, time::timeout};
 
-use super::frame::{ToGateway, VERSION_MIN, append};
+use super::frame::{ACKNOWLEDGES_FROM, ToGateway, append};
 use crate::{
     model::ServerId,
     protocol::Acknowledgement,
@@ -167,7 +167,7 @@ impl SharedQueue for PlayerQueue {
     }
 
     fn acknowledge(&self, acknowledgement: Acknowledgement) {
-        if self.version > VERSION_MIN {
+        if self.version >= ACKNOWLEDGES_FROM {
             self.queue.report(|waiting| waiting.acknowledged.entry(self.player).or_default().add(acknowledgement));
         }
     }

@@ -15,7 +15,7 @@ use tokio::sync::{Notify, SetOnce};
 use tokio_util::task::TaskTracker;
 
 use super::{
-    frame::{Entry, Opening, ToGateway, ToHost, VERSION, VERSION_MIN},
+    frame::{ACKNOWLEDGES_FROM, Entry, Opening, ToGateway, ToHost, VERSION, VERSION_MIN},
     gateway_queue::{GatewayQueue, PlayerQueue},
 };
 use crate::{
@@ -241,7 +241,7 @@ impl RemotePlayer {
             if let Some(call) = call {
                 connection.send(joined_response(call, joined, &connection));
             }
-            if let Some(send) = connection.acknowledgement().handled.filter(|_| queue.version == VERSION_MIN) {
+            if let Some(send) = connection.acknowledgement().handled.filter(|_| queue.version < ACKNOWLEDGES_FROM) {
                 queue.queue.add(ToGateway::HandledSends { player: queue.player, send });
             }
             queue.queue.add(ToGateway::Entered { player: queue.player, joined: joined.clone() });

@@ -2,8 +2,10 @@
 
 use std::collections::VecDeque;
 
-use crate::client::{ClientError, connection::link::Link, message::Message};
-use crate::protocol::{Acknowledgement, SendRange};
+use crate::{
+    client::{ClientError, connection::link::Link, message::Message},
+    protocol::{Acknowledgement, SendRange},
+};
 
 /// How many are repeated after a lost connection. With the queue, they must fit into a burst of the server's rate
 /// limit.

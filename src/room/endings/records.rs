@@ -21,6 +21,8 @@ use crate::{
 const RECORD_BYTES_MAX: usize = 1024 * 1024;
 /// Size limit of the records of one end and one rank, except for reasons.
 const TOTAL_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// What the encoding adds to a record with one piece, at most.
+const LENGTHS_BYTES: usize = 16;
 const RECORDS_PER_WRITE: usize = 250;
 /// Where `$recent` is cut into pieces, so that a broadcast is stored once.
 const MESSAGE_START: &str = r#"{"n":"#;
@@ -51,21 +53,13 @@ pub(super) fn write(endings: &Endings, least: EndingRank) -> Vec<Write> {
     let Some(first) = endings.players.first() else { return Vec::new() };
     let has_views = least < EndingRank::Reason && endings.players.iter().any(|player| player.own.is_some());
     let state = has_views.then(|| endings.state.packet()).flatten().map(text);
-    let state = state.filter(|state| {
-        let fits = encode(&[state].as_slice()).is_some();
-        if !fits {
-            log_limited!(
-                warn,
-                bytes = state.len(),
-                "players who are away will miss their room's last state: it is too large to keep"
-            );
-        }
-        fits
-    });
     let recent = |player: &PlayerEnding| recent_packet(player, least == EndingRank::Whole);
     let recents: Vec<_> = endings.players.iter().map(recent).collect();
     let common = Common::new(format!("{}.common{}", first.seat_id, EndingRank::State.suffix()), state, &recents);
-    let mut records = Vec::from_iter(common.record());
+    if state.is_some() && !common.has_state {
+        log_limited!(warn, "players who are away will miss their room's last state: it is too large to keep");
+    }
+    let mut records = Vec::from_iter(common.record.clone().map(|record| (common.name.clone(), record)));
     // The reason comes last, so that whoever finds it also finds the others.
     for rank in EndingRank::ALL.into_iter().filter(|rank| *rank >= least) {
         let mut total = 0;
@@ -96,33 +90,31 @@ fn recent_packet(player: &PlayerEnding, with_messages: bool) -> Option<Outgoing>
 struct Common<'a> {
     name: String,
     has_state: bool,
-    pieces: Vec<&'a str>,
     /// The index of each message.
     places: HashMap<&'a str, usize>,
+    record: Option<Bytes>,
 }
 
 impl<'a> Common<'a> {
+    /// Leaves out what would make the record too large.
     fn new(name: String, state: Option<&'a str>, recents: &'a [Option<Outgoing>]) -> Self {
+        let state = state.filter(|state| state.len() + LENGTHS_BYTES <= RECORD_BYTES_MAX);
         let all = || recents.iter().flatten().flat_map(|recent| text(recent).split_inclusive(MESSAGE_START));
         let mut counts = HashMap::<&str, usize>::new();
         all().for_each(|piece| *counts.entry(piece).or_default() += 1);
-        let mut common =
-            Self { name, has_state: state.is_some(), pieces: Vec::from_iter(state), places: HashMap::new() };
+        let mut pieces = Vec::from_iter(state);
+        let mut places = HashMap::new();
         for piece in all().filter(|piece| counts[piece] > 1) {
-            common.places.entry(piece).or_insert_with(|| {
-                common.pieces.push(piece);
-                common.pieces.len() - 1
+            places.entry(piece).or_insert_with(|| {
+                pieces.push(piece);
+                pieces.len() - 1
             });
         }
-        if encode(&common.pieces).is_none() {
-            common.pieces = Vec::from_iter(state);
-            common.places.clear();
-        }
-        common
-    }
-
-    fn record(&self) -> Option<(String, Bytes)> {
-        Some((self.name.clone(), encode(&self.pieces).filter(|_| !self.pieces.is_empty())?))
+        let record = encode(&pieces).filter(|_| !pieces.is_empty()).or_else(|| {
+            places.clear();
+            encode(&[state?].as_slice())
+        });
+        Self { name, has_state: state.is_some(), places, record }
     }
 
     fn player_record(&self, player: &PlayerEnding, rank: EndingRank, recent: Option<&Outgoing>) -> PlayerRecord {

@@ -15,8 +15,7 @@ use super::{
 };
 use crate::{
     health::{HealthProblem, ProblemKind},
-    model::PlayerId,
-    model::{Epoch, RoomEpoch, RoomId, SeatId},
+    model::{Epoch, PlayerId, RoomEpoch, RoomId, SeatId},
     room::PlayerMessage,
     room::{Player, output::counts::Counts},
 };

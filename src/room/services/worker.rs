@@ -95,7 +95,7 @@ impl Worker {
     }
 
     async fn finish(&mut self) {
-        let is_kept = self.caller.adapter.internal().is_none_or(crate::adapter::InternalRegistry::outlives_process);
+        let is_kept = self.caller.adapter.outlives_process();
         // A call that is given up is due again at once.
         while !self.caller.given_up.is_cancelled()
             && self.claim().await.unwrap_or(false)

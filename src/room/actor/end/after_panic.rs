@@ -10,7 +10,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::{
     clock::millis,
     model::RoomUpdate,
-    room::faults::restarts::Undone,
     room::{
         actor::{
             RoomActor, Stop,
@@ -24,6 +23,7 @@ use crate::{
         },
         core::Ended,
         faults::panic_history::Verdict,
+        faults::restarts::Undone,
         saves::Step,
         services::PendingCalls,
     },

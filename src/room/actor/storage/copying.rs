@@ -66,11 +66,7 @@ impl Copying {
             not_before: Instant::now(),
             pace: CopyPace::default(),
             writer: CopyWriter::default(),
-            snapshot_cost: shared
-                .adapter
-                .internal()
-                .is_none_or(crate::adapter::InternalRegistry::outlives_process)
-                .then_some(Duration::ZERO),
+            snapshot_cost: shared.adapter.outlives_process().then_some(Duration::ZERO),
             is_on_trial: false,
             failures: CopyFailures::default(),
         }))
@@ -158,9 +154,9 @@ impl RoomActor {
 
     fn save_in_place_of_copy(&mut self) {
         let Some(cost) = self.copying.as_ref().and_then(|copying| copying.snapshot_cost) else { return };
-        let (shared, core) = (&self.shared, self.handle.core());
         self.timers.save_early(|within, now| {
-            shared.early_saves.plan(core.stats.lock().state_bytes.unwrap_or(0), cost, within, now)
+            let bytes = self.handle.core().stats.lock().state_bytes.unwrap_or(0);
+            self.shared.early_saves.plan(bytes, cost, within, now)
         });
     }
 

@@ -4,7 +4,7 @@ namespace Roomraft.Internal
     using System.Collections.Generic;
     using System.Linq;
     using System.Text;
-        using System.Threading.Tasks;
+    using System.Threading.Tasks;
 
     /// <summary>A message from the server: a name and its data, or bytes.</summary>
     sealed class Incoming
@@ -28,7 +28,7 @@ namespace Roomraft.Internal
         public readonly Heartbeat Heartbeat = new Heartbeat();
         /// <summary>Messages that the server may not have read yet.</summary>
         public readonly Queue<string> Unconfirmed = new Queue<string>();
-        /// <summary>Gets the number of the last message that the room has handled, if the echo has one.</summary>
+        /// <summary>Gets the number of the last handled send and the range of uncertain ones, if the echo has them.</summary>
         public Action<JsonValue, JsonValue> OnEcho;
 
         readonly Context _context;

@@ -1,7 +1,7 @@
 extends RefCounted
 # One WebSocket and its pending calls. It closes once, whatever the reason.
 
-# With the number of the last message that the room has handled, or 0.
+# With the number of the last handled send and the range of uncertain ones, if the echo has them.
 signal echoed(acknowledgement: Dictionary)
 
 const _Address := preload("address.gd")
