@@ -16,7 +16,14 @@ const pen = /** @type {CanvasRenderingContext2D} */ (canvas.getContext("2d"))
 const held = new Set()
 /** @type {Map<string, { x: number, y: number }>} Where runners are drawn: they glide between two states. */
 const drawn = new Map()
-const playerData = { name: "" }
+/** @type {Record<string, string>} */
+let saved = {}
+try {
+  saved = localStorage
+} catch {
+  // A frame may have none.
+}
+const playerData = { name: saved.name ?? "" }
 /** @type {Room | undefined} */
 let hall
 /** @type {Room | undefined} */
@@ -60,8 +67,8 @@ function showChat() {
   fill("chat", lines.map(([name, text]) => `${name}: ${text}`))
 }
 
-async function joinHall() {
-  hall = await client.join("hall", { playerData })
+async function joinHall(newSeat = false) {
+  hall = await client.join("hall", { playerData, newSeat })
   hall.onState((/** @type {{ best: [string, number][] }} */ { best }) => {
     fill("best", best.map(([name, wins]) => `${name}: ${wins}`))
     showChat()
@@ -73,8 +80,12 @@ async function joinHall() {
   })
 }
 
-async function enterLobby() {
-  await joinHall()
+/** @param {string} name */
+async function enterLobby(name) {
+  // A seat keeps the name that it was taken with.
+  const isRenamed = name !== playerData.name
+  saved.name = playerData.name = name
+  await joinHall(isRenamed)
   stopWatching ??= await client.watchRooms({ type: "tag", hasSpace: true }, (rooms) => fill("rooms", rooms.map(joinButton)))
   show("lobby")
   if (location.hash) play(client.join(location.hash.slice(1), { playerData }))
@@ -192,11 +203,11 @@ function draw() {
   }
 }
 
+element("name").value = playerData.name
 element("enter").onsubmit = (event) => {
   event.preventDefault()
-  playerData.name = element("name").value
   show("", "Joining …")
-  enterLobby().catch((error) => show("enter", describe(error)))
+  enterLobby(element("name").value.trim()).catch((error) => show("enter", describe(error)))
 }
 element("say").onsubmit = (event) => {
   event.preventDefault()

@@ -15,10 +15,10 @@ use crate::{
     health::HealthProblem,
     model::{
         DistributedEvent, Epoch, NewRoom, OrphanClaim, PlayerId, RoomEpoch, RoomFilter, RoomId, RoomQuery,
-        RoomRegistration, RoomState, RoomType, SavedLogins, SeatId, SeatRelease, SeatState, ServerEpoch, ServerId,
-        ServerRegistration, Sleep,
+        RoomRegistration, RoomState, RoomType, SavedLogins, Seat, SeatId, SeatRelease, SeatState, ServerEpoch,
+        ServerId, ServerRegistration, Sleep,
     },
-    registry::{Evidence, Rejection, RoomDetails, RoomImport},
+    registry::{Evidence, Format, Rejection, RoomDetails, RoomImport},
     util::gather::Gather,
 };
 
@@ -412,11 +412,27 @@ impl Backend {
         Ok(record.filter(|record| record.epoch == room.epoch).map(|record| record.seat_count))
     }
 
+    /// The internal calls, once every server knows replaced tokens and [kept](Seat::is_kept) seats.
+    pub(crate) async fn with_new_seat_rules(&self) -> Option<&dyn InternalRegistry> {
+        let registry = self.internal()?;
+        (registry.data_format().await.ok()? >= Format::Eleventh).then_some(registry)
+    }
+
+    /// Removes the first rooms of a list as long as all their players are away.
+    pub(crate) async fn skip_deserted(&self, rooms: &mut Vec<RoomRegistration>) {
+        let Some(registry) = self.internal() else { return };
+        while let Some(room) = rooms.first().filter(|room| room.player_count > 0)
+            && registry.seats(&room.room_id).await.is_ok_and(|seats| seats.iter().all(Seat::is_kept))
+        {
+            rooms.remove(0);
+        }
+    }
+
     /// The seats that have no deadline. Empty if the backend cannot lose a release.
     pub(crate) async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>> {
         let Some(registry) = self.internal().filter(|_| self.is_remote()) else { return Ok(Vec::new()) };
         let seats = registry.seats(room_id).await?.into_iter();
-        Ok(seats.filter(|seat| seat.state == SeatState::Joined).map(|seat| seat.seat_id).collect())
+        Ok(seats.filter(|seat| !seat.has_deadline()).map(|seat| seat.seat_id).collect())
     }
 
     /// Checks whether writes since the last check are lost, and reports that.

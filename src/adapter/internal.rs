@@ -13,11 +13,11 @@ use crate::{
     clock::Clock,
     model::{
         DistributedEvent, Epoch, NewRoom, NodeId, OrphanClaim, PlayerId, RoomEpoch, RoomFailure, RoomFilter, RoomId,
-        RoomQuery, RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch, ServerId, ServerRegistration,
-        Sleep,
+        RoomQuery, RoomRegistration, RoomType, SavedLogins, Seat, SeatConfirmation, SeatGrant, SeatId, ServerEpoch,
+        ServerId, ServerRegistration, Sleep,
     },
     registry::{
-        BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, NewEndings, RoomDetails,
+        BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, Format, KeyEntry, NewEndings, RoomDetails,
         RoomImport, RoomSurvey, SleepRule, StoredCall,
     },
 };
@@ -128,6 +128,19 @@ pub trait InternalRegistry: Send + Sync {
     async fn filtered_rooms(&self, query: &RoomQuery, filter: &RoomFilter) -> AdapterResult<Vec<RoomRegistration>>;
     /// Lists the rooms in which a player has a seat, joined or away, by a local read.
     async fn rooms_of_player(&self, player_id: &PlayerId) -> AdapterResult<Vec<RoomId>>;
+    /// Lists a player's seats in the rooms of one registered type, oldest room first, by a local read. The cost does
+    /// not grow with the cluster. It may miss a seat that [`note_seat`](Self::note_seat) was not called for.
+    async fn seats_of_player(
+        &self,
+        player_id: &PlayerId,
+        room_type: &RoomType,
+    ) -> AdapterResult<Vec<(RoomRegistration, SeatId)>>;
+    /// Lets [`seats_of_player`](Self::seats_of_player) find the player's seat in this room.
+    async fn note_seat(&self, player_id: &PlayerId, room_id: &RoomId) -> AdapterResult<()>;
+    /// Gives a player's seat another token, and marks it as joined. Returns the seat as it was.
+    async fn replace_token(&self, new: SeatConfirmation) -> AdapterResult<SeatGrant>;
+    /// The data format, by a local read.
+    async fn data_format(&self) -> AdapterResult<Format>;
     /// Lists a room's seats, by a local read.
     async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>>;
     /// Reads a room's private record; `None` if there is no such room.

@@ -15,13 +15,13 @@ use crate::{
     clock::{Clock, millis},
     model::{
         DistributedEvent, Epoch, NewRoom, NodeId, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomFilter, RoomId,
-        RoomQuery, RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch, ServerId, ServerRegistration,
-        ServerStatus, Sleep,
+        RoomQuery, RoomRegistration, RoomType, SavedLogins, Seat, SeatConfirmation, SeatGrant, SeatId, ServerEpoch,
+        ServerId, ServerRegistration, ServerStatus, Sleep,
     },
     registry::{
-        BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, InternalOperation,
-        KeyEntry, NewEndings, Operation, Registry, Rejection, Reply, RoomDetails, RoomImport, RoomSurvey,
-        SNAPSHOT_BYTES_MAX, SleepRule, StoredCall, UNCHOSEN_TTL_MS, limits,
+        BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, Format,
+        InternalOperation, KeyEntry, NewEndings, Operation, Registry, Rejection, Reply, RoomDetails, RoomImport,
+        RoomSurvey, SNAPSHOT_BYTES_MAX, SleepRule, StoredCall, UNCHOSEN_TTL_MS, limits,
     },
     util::{task::join_all, test_mode::NodeRng},
 };
@@ -292,7 +292,33 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     async fn rooms_of_player(&self, player_id: &PlayerId) -> AdapterResult<Vec<RoomId>> {
-        self.look(Consistency::Local, |registry| registry.rooms_of_player(player_id)).await
+        let list =
+            |registry: &Registry| registry.seats_of_player(player_id).map(|(room, _)| room.room_id.clone()).collect();
+        self.look(Consistency::Local, list).await
+    }
+
+    async fn seats_of_player(
+        &self,
+        player_id: &PlayerId,
+        room_type: &RoomType,
+    ) -> AdapterResult<Vec<(RoomRegistration, SeatId)>> {
+        let list = |registry: &Registry| {
+            let seats = registry.seats_of_player(player_id).filter(|(room, _)| room.room_type == *room_type);
+            seats.map(|(room, seat_id)| (room.clone(), seat_id)).collect()
+        };
+        self.look(Consistency::Local, list).await
+    }
+
+    async fn note_seat(&self, _: &PlayerId, _: &RoomId) -> AdapterResult<()> {
+        Ok(())
+    }
+
+    async fn replace_token(&self, new: SeatConfirmation) -> AdapterResult<SeatGrant> {
+        outcome::seat(propose(self, InternalOperation::ReplaceToken(new)).await?)
+    }
+
+    async fn data_format(&self) -> AdapterResult<Format> {
+        self.look(Consistency::Local, Registry::format).await
     }
 
     async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>> {

@@ -5,7 +5,7 @@ use std::{cell::Cell, sync::Arc, task::Waker, time::Duration};
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
 
-use super::{ClientConfig, ClientError, address, address_book::AddressBook, net::Network};
+use super::{ClientConfig, ClientError, address, address_book::AddressBook, net::Network, own_seats::OwnSeats};
 
 #[derive(Debug, Clone)]
 pub(super) struct Context {
@@ -32,6 +32,7 @@ pub(super) struct Memory {
     pub(super) handshake: Duration,
     /// The token of the player's login.
     pub(super) login: Option<String>,
+    pub(super) own_seats: OwnSeats,
 }
 
 impl std::fmt::Debug for Memory {
@@ -42,7 +43,7 @@ impl std::fmt::Debug for Memory {
 
 impl Context {
     pub(super) fn new(network: Arc<dyn Network>, addresses: AddressBook, config: ClientConfig, handle: Handle) -> Self {
-        let memory = Memory { addresses, handshake: Duration::ZERO, login: None };
+        let memory = Memory { addresses, handshake: Duration::ZERO, login: None, own_seats: OwnSeats::default() };
         let memory = Arc::new(Mutex::new(memory));
         Self { network, config: Arc::new(config.capped()), roots: Arc::default(), handle, memory }
     }

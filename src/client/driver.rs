@@ -17,10 +17,11 @@ use super::{
     event::Queued,
     event_queue::EventQueue,
     message::Message,
+    own_seats::join_key,
     session::{Report, Session, connect_call, join_call, requests::RoomRequest},
     timers::Timers,
 };
-use crate::protocol::{ErrorCode, call, message};
+use crate::protocol::{ErrorCode, RETURNS, call, message};
 
 pub(super) type Reply<T> = oneshot::Sender<Result<T, ClientError>>;
 
@@ -126,7 +127,10 @@ impl Driver {
             // Skip a cancelled join, or the caller's next join would fail with `AlreadyInRoom`.
             Command::Join { reply, .. } if reply.is_closed() => {}
             Command::Join { reply, .. } if is_seated => drop(reply.send(Err(ClientError::AlreadyInRoom))),
-            Command::Join { input, reply } => {
+            Command::Join { mut input, reply } => {
+                if join_key(&input).is_some() {
+                    input[RETURNS] = true.into();
+                }
                 self.session.enter(join_call(input, turn.context), turn);
                 self.running = Running::Join(reply);
             }

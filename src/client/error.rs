@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, time::Duration};
 
-use crate::protocol::{ErrorCode, RefusalReason};
+use crate::protocol::{ErrorCode, REPLACED, RefusalReason};
 
 /// The suffix appended to the error message for each refusal reason. The reason is stored in the message because adding
 /// a field to `ClientError::Refused` would be a breaking change.
@@ -132,6 +132,11 @@ impl ClientError {
     pub fn reason(&self) -> Option<RefusalReason> {
         let Self::Refused { code: ErrorCode::NotFound, message } = self else { return None };
         REASONS.iter().find(|(_, ending)| message.ends_with(ending)).map(|(reason, _)| *reason)
+    }
+
+    /// Whether a later call of the same player, as on another device, has taken the seat.
+    pub fn is_replaced(&self) -> bool {
+        matches!(self, Self::Removed { reason } if reason == REPLACED)
     }
 
     pub(super) fn json(subject: &str, problem: &dyn Display) -> Self {

@@ -31,6 +31,7 @@ mod joined;
 mod measure;
 mod message;
 pub(crate) mod net;
+mod own_seats;
 mod pages;
 mod session;
 mod steps;

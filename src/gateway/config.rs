@@ -9,7 +9,7 @@ use crate::{
     room::SEND_QUEUE_BYTES,
 };
 
-/// What happens when a player that is in a room joins another one.
+/// What happens when a connection that is in a room joins another one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum DuplicateJoinPolicy {
     /// The player leaves the first room.
@@ -119,7 +119,7 @@ pub struct GatewayConfig {
     pub origins: Vec<WebOrigin>,
     /// How long the HTTP handshake of a new connection may take. Default 10 s.
     pub handshake_timeout: Duration,
-    /// What happens when a player that is in a room joins another one. Default auto-leave.
+    /// What happens when a connection that is in a room joins another one. Default auto-leave.
     pub duplicate_join_policy: DuplicateJoinPolicy,
     /// What happens to players whose room is on another server. Players are relayed only between servers that have
     /// [`RelayOptions`](crate::relay::RelayOptions). Default auto.

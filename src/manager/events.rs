@@ -192,7 +192,6 @@ impl Events {
             PeerMessage::Health(report) if *sender != self.local.options.server_id => {
                 self.health_reports.set(sender, Some(report));
             }
-            PeerMessage::Leave(request) => super::remote_leave::carry_out(&self.local, request),
             PeerMessage::Export { transfer, message: crate::room::peers::ExportStep::Request(room), .. } => {
                 super::room_files::live_state::answer(Arc::clone(&self.hosting), sender.clone(), transfer, room);
             }

@@ -57,10 +57,9 @@ mod operators;
 mod options;
 mod overload_policy;
 mod placement;
-mod players;
+pub(crate) mod players;
 mod public_address;
-mod refusal;
-mod remote_leave;
+pub(crate) mod refusal;
 mod requests;
 mod room_files;
 mod room_messages;
@@ -306,9 +305,6 @@ impl DistributedRoomManager {
         if !R::CLIENTS_MAY_CREATE {
             self.set_clients_may_create(name.defined(), false);
         }
-        if R::BESIDE_OTHER_SEATS {
-            self.set_beside_other_seats(name.defined(), true);
-        }
         self.parts.local.types.define(name, config, Arc::new(move || factory().into_hosted()))?;
         self.parts.hosting.compare_now.notify_one();
         Ok(())
@@ -418,11 +414,10 @@ impl DistributedRoomManager {
         rooms
     }
 
-    /// Returns the local room that a player is in. A seat that is
-    /// [held in addition to others](Self::set_beside_other_seats) is considered only if the player has no ordinary
-    /// seat. A player of a restored room is found only after it has reconnected.
+    /// Returns the local room that a player has joined or reconnected to last. A player of a restored room is found only
+    /// after it has reconnected.
     pub fn player_room(&self, player_id: &PlayerId) -> Option<RoomHandle> {
-        self.sessions().room(player_id).or_else(|| self.sessions().side_rooms(player_id).pop())
+        self.sessions().rooms(player_id).pop()
     }
 
     pub(crate) fn sessions(&self) -> &Sessions {

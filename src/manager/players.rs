@@ -11,20 +11,13 @@ use crate::{
     model::{PlayerId, RoomType},
     protocol::PlayerInput,
     room::{
-        ConnectionId, RoomError,
+        ConnectionId, RoomError, RoomHandle,
         actor::{Leaver, RoomCommand},
         player_message::PlayerMessage,
     },
 };
 
 impl DistributedRoomManager {
-    /// Sets whether a player may hold a seat in this room type in addition to other seats: see
-    /// [`Room::BESIDE_OTHER_SEATS`](crate::game::Room::BESIDE_OTHER_SEATS). Single and named rooms always allow
-    /// it. Call this on every server.
-    pub fn set_beside_other_seats(&self, room_type: RoomType, is_beside: bool) {
-        self.sessions().set_side_type(room_type, is_beside);
-    }
-
     /// Sets whether a join may create a room of this type: see
     /// [`Room::CLIENTS_MAY_CREATE`](crate::game::Room::CLIENTS_MAY_CREATE). Call this on every server.
     pub fn set_clients_may_create(&self, room_type: RoomType, may_create: bool) {
@@ -51,7 +44,7 @@ impl DistributedRoomManager {
         self.parts.local.shared.script_types.insert(room_type, checksum, load_time, has_restore_hook);
     }
 
-    /// Removes a player from its room, and returns when `on_leave` has run. Also waits up to 2 s for the work that
+    /// Removes a player from [its room](Self::player_room), and returns when `on_leave` has run. Also waits up to 2 s for the work that
     /// this hook has started. Does nothing if the player is in no local room.
     ///
     /// It also does nothing for a player of a restored room who has not reconnected yet. That player keeps its seat
@@ -64,31 +57,21 @@ impl DistributedRoomManager {
         }
     }
 
-    /// Removes a player from its current local room before a new join on `connection`, unless that room is `except`. If
-    /// a different connection had the seat, that connection is notified.
-    pub(crate) async fn displace(&self, player_id: &PlayerId, connection: ConnectionId, except: Option<&RoomId>) {
-        if let Some(room) = self.sessions().room(player_id).filter(|room| Some(room.id()) != except) {
-            room.remove_player_and_wait(player_id, Leaver::Newcomer(connection), "joined another room").await;
-            self.parts.local.shared.seat_releases.flush().await;
-        }
-    }
-
     /// Reports that a player's connection has ended. Not needed after
     /// [`Connection::close`](crate::room::Connection::close): rooms notice that themselves.
     pub fn disconnected(&self, player_id: &PlayerId, connection: ConnectionId) {
-        for room in self.sessions().room(player_id).into_iter().chain(self.sessions().side_rooms(player_id)) {
+        for room in self.sessions().rooms(player_id) {
             room.disconnected(player_id, connection);
         }
     }
 
-    /// Sends a player's message to its room; waits while the room's mailbox is full.
+    /// Sends a player's message to [its room](Self::player_room); waits while the room's mailbox is full.
     ///
     /// # Errors
     /// [`RoomError::NotInRoom`], [`RoomError::Ended`]. Errors of the room's own hooks go to its `on_error`.
     pub async fn handle_message(&self, player_id: &PlayerId, message_type: &str, data: Value) -> Result<(), RoomError> {
         let room = self.player_room(player_id).ok_or(RoomError::NotInRoom)?;
-        let message = PlayerMessage::new(PlayerInput::new(message_type, data), None);
-        room.command(RoomCommand::Message { player_id: player_id.clone(), message: Box::new(message) }).await
+        pass_message(&room, player_id, message_type, data).await
     }
 
     /// Forwards a player's message or leave request to a migrated room; returns `false` on failure. The room drops the
@@ -96,4 +79,14 @@ impl DistributedRoomManager {
     pub(crate) async fn forward(&self, room_id: &RoomId, item: Forwarded) -> bool {
         forward(self.adapter().as_ref(), room_id, item).await
     }
+}
+
+pub(crate) async fn pass_message(
+    room: &RoomHandle,
+    player_id: &PlayerId,
+    message_type: &str,
+    data: Value,
+) -> Result<(), RoomError> {
+    let message = PlayerMessage::new(PlayerInput::new(message_type, data), None);
+    room.command(RoomCommand::Message { player_id: player_id.clone(), message: Box::new(message) }).await
 }

@@ -31,7 +31,7 @@ pub(super) fn refusal(error: AdapterError) -> JoinError {
 }
 
 /// Builds the error for a room that is missing, full or locked. The text matches `@esengine/server`.
-pub(super) fn room_not_open(room_id: &RoomId) -> JoinError {
+pub(crate) fn room_not_open(room_id: &RoomId) -> JoinError {
     JoinError::NotFound(format!("room {room_id} not found or is full/locked"))
 }
 

@@ -202,6 +202,9 @@ impl ServerId {
 pub struct SeatId(pub u128);
 
 impl SeatId {
+    /// As a reservation: whichever seat the player has in the room, and no new one.
+    pub(crate) const OWN: Self = Self(0);
+
     /// A new random id; 128 bits, so it cannot be guessed.
     pub fn random() -> Self {
         Self(NodeRng.random())

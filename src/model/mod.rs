@@ -50,6 +50,7 @@ pub(crate) use room_filter::{IdSearch, RoomFilter};
 pub(crate) use round_trips::bare as bare_address;
 pub use round_trips::{InvalidRoundTrips, RoundTrips};
 pub use route::{Preferences, RoutingRequest, RoutingResult};
+pub(crate) use seat::KEPT_MS;
 pub use seat::{
     OrphanClaim, RoomClaim, Seat, SeatConfirmation, SeatGrant, SeatRelease, SeatRequest, SeatState, SeatTarget,
     TokenHash,

@@ -145,3 +145,17 @@ pub struct OrphanClaim {
     /// Maximum number of rooms to claim, capped at 256. Claim again to get more.
     pub limit: u32,
 }
+
+/// A seat that is away for this long has no deadline: its room counts the grace period. Lua's numbers hold it exactly.
+pub(crate) const KEPT_MS: u64 = 1 << 51;
+
+impl Seat {
+    /// Whether its room keeps it for an absent player. A room that has only such seats is not offered.
+    pub(crate) fn is_kept(&self) -> bool {
+        self.state == SeatState::Away && self.deadline_ms >= KEPT_MS
+    }
+
+    pub(crate) fn has_deadline(&self) -> bool {
+        self.state != SeatState::Joined && !self.is_kept()
+    }
+}

@@ -25,11 +25,12 @@ use crate::{
     health::{HealthProblem, ProblemKind},
     model::{
         DistributedEvent, Epoch, NewRoom, NodeId, OrphanClaim, PlayerId, RoomEpoch, RoomFilter, RoomId, RoomQuery,
-        RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch, ServerId, ServerRegistration, Sleep,
+        RoomRegistration, RoomType, SavedLogins, Seat, SeatConfirmation, SeatGrant, SeatId, ServerEpoch, ServerId,
+        ServerRegistration, Sleep,
     },
     registry::{
-        BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, NewEndings, Rejection, RoomDetails,
-        RoomImport, RoomSurvey, SleepRule, StoredCall, limits,
+        BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, Format, KeyEntry, NewEndings, Rejection,
+        RoomDetails, RoomImport, RoomSurvey, SleepRule, StoredCall, limits,
     },
     util::boxed::boxed,
 };
@@ -312,6 +313,22 @@ impl InternalRegistry for Core {
         },
         async fn rooms_of_player(&self, player_id: &PlayerId) -> AdapterResult<Vec<RoomId>> {
             self.read_rooms_of_player(player_id).await
+        },
+        async fn seats_of_player(
+            &self,
+            player_id: &PlayerId,
+            room_type: &RoomType,
+        ) -> AdapterResult<Vec<(RoomRegistration, SeatId)>> {
+            self.read_seats_of_player(player_id, room_type).await
+        },
+        async fn note_seat(&self, player_id: &PlayerId, room_id: &RoomId) -> AdapterResult<()> {
+            self.note_shard(player_id, room_id).await
+        },
+        async fn replace_token(&self, new: SeatConfirmation) -> AdapterResult<SeatGrant> {
+            self.set_token("replace_token", &new).await
+        },
+        async fn data_format(&self) -> AdapterResult<Format> {
+            Ok(Format::NEWEST)
         },
         async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>> {
             self.read_seats(room_id).await

@@ -160,6 +160,11 @@ pub(super) fn endings_base(prefix: &str, room_id: &RoomId) -> String {
     format!("{prefix}{{endings:{room_id}}}:")
 }
 
+/// The prefix of the keys that name the shards in which a player has had a seat.
+pub(super) fn player_base(prefix: &str, player_hash: &str) -> String {
+    format!("{prefix}{{player:{player_hash}}}:")
+}
+
 /// The prefix of the keys that count all endings.
 pub(super) fn ending_space_base(prefix: &str) -> String {
     format!("{prefix}{{endings}}:")

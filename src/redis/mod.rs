@@ -43,6 +43,7 @@ mod locks;
 mod names;
 mod options;
 mod ownership;
+mod player_seats;
 #[cfg(feature = "cli")]
 mod presence;
 mod probes;

@@ -212,8 +212,12 @@ impl Core {
     }
 
     pub(super) async fn confirm_seat(&self, confirmation: &SeatConfirmation) -> AdapterResult<SeatGrant> {
+        self.set_token("confirm", confirmation).await
+    }
+
+    pub(super) async fn set_token(&self, operation: &str, confirmation: &SeatConfirmation) -> AdapterResult<SeatGrant> {
         let call = arguments!({
-            "op": "confirm",
+            "op": operation,
             "room": confirmation.room.room_id,
             "epoch": number(confirmation.room.epoch.0),
             "seat": confirmation.seat_id,

@@ -19,7 +19,7 @@
 //! | [`Eighth`](Format::Eighth) | Rooms have a private record, and the log may contain internal operations. The rooms of a lost server go on probation, and failed rooms are retried. Rooms take the settings and the expiry of the running game. A seat's grace period starts when its room runs again. The store has a quota, and a backlog of requests to services. |
 //! | [`Ninth`](Format::Ninth) | Only reported deaths count against a room on probation. A graceful stop uses up no restore attempt, and every parked room is retried. A sleeping room does not expire while its timer is due. |
 //! | [`Tenth`](Format::Tenth) | The registry keeps the last packets of players who have missed their room's end or their kick. A parked room expires only if its server has asked for that. |
-//! | [`Eleventh`](Format::Eleventh) | New endings displace old ones, and each room's have a limit. |
+//! | [`Eleventh`](Format::Eleventh) | New endings displace old ones, and each room's have a limit. A seat's token can be replaced. Rooms mark the seats of their players once all are away, and are then not offered. |
 
 use serde::{Deserialize, Serialize};
 
@@ -48,7 +48,7 @@ pub enum Format {
     Ninth,
     /// The registry keeps the last packets of players who have missed the end of their seat.
     Tenth,
-    /// New endings displace old ones.
+    /// New endings displace old ones, and a seat's token can be replaced.
     Eleventh,
 }
 

@@ -10,7 +10,7 @@ use super::{
     RoomImport, SleepRule, StoredCall,
     effects::{Effects, Outcome},
 };
-use crate::model::{NewRoom, RoomEpoch, RoomId, RoomType, ServerEpoch};
+use crate::model::{NewRoom, RoomEpoch, RoomId, RoomType, SeatConfirmation, ServerEpoch};
 
 /// A change to the registry that only this crate proposes. Needs [`Format::Eighth`]. Variants are stored by position.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -65,6 +65,8 @@ pub enum InternalOperation {
     ClaimCallsFor(RoomId, CallPlaces),
     /// Stores the last packets of players who have missed the end of their seat. Needs data format 10.
     StoreEndings(NewEndings),
+    /// Gives a player's seat another session token, for the room's owner. Needs data format 11.
+    ReplaceToken(SeatConfirmation),
 }
 
 impl Registry {
@@ -107,6 +109,7 @@ impl Registry {
             }
             InternalOperation::StoreKey(key, entry) => self.store_key(effects, key, entry),
             InternalOperation::StoreEndings(new) => self.store_endings(effects, new),
+            InternalOperation::ReplaceToken(new) => self.replace_token(effects, new),
             InternalOperation::SetQuota(quota) => {
                 self.quota = *quota;
                 Ok(Reply::Done)

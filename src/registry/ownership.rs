@@ -180,7 +180,7 @@ impl Registry {
     pub(super) fn settle_seats(&mut self, effects: &mut Effects, number: RoomNumber, at_least_ms: u64) {
         let Some(room) = self.rooms.get(&number) else { return };
         let grace_ms = room.grace_ms.max(at_least_ms);
-        for seat in room.seats.clone().values().filter(|seat| seat.state == SeatState::Joined) {
+        for seat in room.seats.clone().values().filter(|seat| !seat.has_deadline()) {
             if grace_ms == 0 {
                 self.free_seat(effects, number, seat.seat_id);
             } else {

@@ -122,11 +122,11 @@ impl Registry {
         room.seats.values().map(|seat| Seat::clone(seat)).collect()
     }
 
-    /// Lists the rooms in which a player has a seat, joined or away.
-    pub(crate) fn rooms_of_player(&self, player_id: &PlayerId) -> Vec<RoomId> {
+    /// Lists a player's seats, joined or away, with their rooms, oldest room first.
+    pub(crate) fn seats_of_player(&self, player_id: &PlayerId) -> impl Iterator<Item = (&RoomRegistration, SeatId)> {
         let first = (player_id.clone(), 0, SeatId(0));
-        let seats = self.seats_by_player.range(first..).take_while(|(other, ..)| other == player_id);
-        seats.filter_map(|(_, number, _)| Some(self.rooms.get(number)?.registration.room_id.clone())).collect()
+        let seats = self.seats_by_player.range(first..).take_while(move |(other, ..)| other == player_id);
+        seats.filter_map(|(_, number, seat_id)| Some((&self.rooms.get(number)?.registration, *seat_id)))
     }
 
     /// Returns the token of a lock's holder, and when the lock expires; `None` if it is free.

@@ -132,6 +132,10 @@ impl Room {
         self.registration.migration.as_ref().filter(|migration| migration.is_open())
     }
 
+    fn is_deserted(&self) -> bool {
+        self.seats.get_min().is_some_and(|(_, seat)| seat.is_kept()) && self.seats.values().all(|seat| seat.is_kept())
+    }
+
     pub(super) fn standing(&self, owner_online: bool) -> Standing {
         if self.registration.server_id.is_none()
             && let Some(release) = self.needs_newer_than()
@@ -147,7 +151,7 @@ impl Room {
             RoomPhase::Parked => Standing::Parked(self.ownerless_since),
             RoomPhase::Creating | RoomPhase::Live | RoomPhase::Waking => {
                 let open = owner_online && !self.registration.is_locked && self.registration.has_space();
-                if open { Standing::Open } else { Standing::Closed }
+                if open && !self.is_deserted() { Standing::Open } else { Standing::Closed }
             }
         }
     }

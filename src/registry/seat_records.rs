@@ -95,7 +95,7 @@ impl Registry {
 }
 
 fn seat_deadline(seat: &Seat) -> Option<u64> {
-    (seat.state != SeatState::Joined).then_some(seat.deadline_ms)
+    seat.has_deadline().then_some(seat.deadline_ms)
 }
 
 fn seated_player(seat: &Seat) -> Option<&PlayerId> {

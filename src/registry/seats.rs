@@ -160,6 +160,19 @@ impl Registry {
         self.seat_reply(number, confirmation.seat_id, false)
     }
 
+    /// Gives a player's seat another token, and marks it as joined. Replies with the seat as it was.
+    pub(super) fn replace_token(&mut self, effects: &mut Effects, new: &SeatConfirmation) -> Outcome {
+        if self.format < Format::Eleventh {
+            return Err(Rejection::Invalid("this needs data format 11".to_owned()).into());
+        }
+        let number = self.owned_room(&new.room)?;
+        let before = self.seat_grant(number, new.seat_id, false).filter(|grant| grant.seat.state != SeatState::Held);
+        let before = before.ok_or_else(|| Rejection::SeatUnknown(new.room.room_id.clone()))?;
+        let seat = Seat { token: Some(new.token), state: SeatState::Joined, deadline_ms: 0, ..before.seat.clone() };
+        self.put_seat(effects, number, seat);
+        Ok(Reply::Seat(Box::new(before)))
+    }
+
     pub(super) fn release_seats(
         &mut self,
         effects: &mut Effects,

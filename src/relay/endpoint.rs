@@ -204,15 +204,14 @@ impl Relay {
         self.inner.public
     }
 
-    /// Starts accepting relayed players. `leaves_first` applies when a joining player is already in a local room
-    /// through another connection: if true, the player leaves that room; if false, the join is rejected.
-    pub(crate) fn serve(&self, manager: DistributedRoomManager, leaves_first: bool) {
+    /// Starts accepting relayed players.
+    pub(crate) fn serve(&self, manager: DistributedRoomManager) {
         spawn(follow_deaths(Arc::downgrade(&self.inner), Arc::clone(manager.adapter()), manager.server_events()));
         let partners = Partners::start(self.inner.endpoint.clone(), manager.clone());
         let partners = partners.map(|partners| self.inner.partners.get_or_init(|| partners).clone());
         let relay = Arc::downgrade(&self.inner);
         manager.set_relay_ping(Box::new(move |server| Box::pin(reaches(relay.clone(), server))));
-        let host = Host { manager, leaves_first, streams: self.inner.streams.clone(), partners };
+        let host = Host { manager, streams: self.inner.streams.clone(), partners };
         self.inner.endpoint.serve(Arc::new(host));
     }
 

@@ -18,7 +18,7 @@ use crate::{
 pub(super) const VERSION: u32 = 8;
 /// The version of 0.2.0.
 pub(super) const VERSION_MIN: u32 = 7;
-/// The first version with [`ToGateway::Acknowledged`].
+/// The first version with [`ToGateway::Acknowledged`] and [`ToGateway::Returned`].
 pub(super) const ACKNOWLEDGES_FROM: u32 = 8;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -129,6 +129,8 @@ pub(super) enum ToGateway {
     HandledSends { player: u32, send: u64 },
     /// From version 8 on: what each player's client is told of its sends. The first precedes `Entered`.
     Acknowledged { players: Vec<(u32, crate::protocol::Acknowledgement)> },
+    /// From version 8 on: the player had its seat before this call. Precedes `Entered`.
+    Returned { player: u32 },
 }
 
 /// Appends a frame to `buffer`. If the frame is too large, returns `false` and leaves the buffer unchanged.

@@ -34,9 +34,6 @@ use crate::{
 /// Serves the streams of other servers' gateways.
 pub(super) struct Host {
     pub(super) manager: DistributedRoomManager,
-    /// Whether a joining player is first removed from the room that it occupies through another connection. If `false`,
-    /// the join is rejected instead.
-    pub(super) leaves_first: bool,
     /// Tracks open streams, so that shutdown can wait for them.
     pub(super) streams: TaskTracker,
     /// Handles partner streams, which arrive on the same endpoint.
@@ -184,11 +181,10 @@ impl RemotePlayers<'_> {
             self.queue.set_players(present.len());
         }
         let manager = self.host.manager.clone();
-        let leaves_first = self.host.leaves_first;
         let queue = Arc::clone(&self.queue);
         spawn(async move {
             // Box the join future, so that its memory is freed as soon as the join completes.
-            let entered = Box::pin(enter(&manager, entry, call, &remote, leaves_first)).await;
+            let entered = Box::pin(enter(&manager, entry, call, &remote)).await;
             let session = if let Ok(Entered::Seated(_, session)) = &entered { Some(Arc::clone(session)) } else { None };
             // Cannot fail: only this task sets the session.
             let _ = remote.session.set(session);
@@ -244,6 +240,9 @@ impl RemotePlayer {
             if let Some(send) = connection.acknowledgement().handled.filter(|_| queue.version < ACKNOWLEDGES_FROM) {
                 queue.queue.add(ToGateway::HandledSends { player: queue.player, send });
             }
+            if connection.arrival().has_returned && queue.version >= ACKNOWLEDGES_FROM {
+                queue.queue.add(ToGateway::Returned { player: queue.player });
+            }
             queue.queue.add(ToGateway::Entered { player: queue.player, joined: joined.clone() });
             None
         })
@@ -283,7 +282,6 @@ async fn enter(
     entry: Entry,
     call: Option<String>,
     remote: &RemotePlayer,
-    leaves_first: bool,
 ) -> Result<Entered, JoinError> {
     let malformed = |error: serde_json::Error| JoinError::Internal(format!("a gateway sent no JSON: {error}"));
     let call: Option<CallId> = call.map(|call| serde_json::from_str(&call)).transpose().map_err(malformed)?;
@@ -297,19 +295,10 @@ async fn enter(
             EntryRequest::join(Join::parse(JoinRequest { respond, watches: true, player_data, ..request })?)
         }
         Entry::Join { room_id, reservation, player_id, player_data, address_hash } => {
-            let may_rejoin = leaves_first && !connection.is_closed();
-            let is_side_seat = manager.gives_side_seat(Some(&room_id), None).await?;
-            if may_rejoin && !is_side_seat {
-                // Remove the player from any other local room that it occupies through an older connection. The
-                // player's current gateway cannot do so, because it does not know that connection.
-                manager.displace(&player_id, connection.id(), Some(&room_id)).await;
-            }
             let player_data = serde_json::from_str(&player_data).map_err(malformed)?;
             let request = JoinRequest::new(JoinTarget::Room(room_id), player_id, connection.clone());
-            let mut join = Join::parse(JoinRequest { reservation, player_data, respond, address_hash, ..request })?;
-            join.may_rejoin = may_rejoin;
-            join.is_side_seat = Some(is_side_seat);
-            EntryRequest::join(join)
+            let request = JoinRequest { reservation, player_data, respond, address_hash, ..request };
+            EntryRequest::join(Join::parse(request)?)
         }
     };
     manager.enter(request, &mut NoGateway).await

@@ -12,7 +12,6 @@ impl<R: RoomHooks> Hostable for R {}
 
 pub(crate) trait IntoHosted: 'static {
     const CLIENTS_MAY_CREATE: bool = true;
-    const BESIDE_OTHER_SEATS: bool = false;
 
     fn into_hosted(self) -> Box<dyn HostedRoom>;
 }

@@ -88,7 +88,7 @@ impl ServerBuilder {
         self
     }
 
-    /// The policy for a player who joins a room while already in another. Default auto-leave.
+    /// The policy for a connection that joins a room while it is in another. Default auto-leave.
     #[must_use]
     pub fn duplicate_join_policy(mut self, policy: DuplicateJoinPolicy) -> Self {
         self.gateway.duplicate_join_policy = policy;
@@ -231,7 +231,6 @@ impl ServerBuilder {
     async fn build_parts(self) -> Result<Parts, ServerError> {
         let config = self.gateway;
         let has_tls = config.tls.is_some();
-        let leaves_first = config.duplicate_join_policy == DuplicateJoinPolicy::AutoLeave;
         let mut bound =
             if self.listens { Gateway::bind(config).await? } else { BoundGateway::without_listener(config) };
         bound.rooms_per_address = self.rooms_per_address;
@@ -243,7 +242,6 @@ impl ServerBuilder {
         let relay_start = self.relay.as_ref().map(|relay| RelayStart {
             listen: relay.listen,
             towards: self.relay_towards,
-            leaves_first,
             fast_failover: self.fast_failover,
         });
         let relay = self.relay.map(|relay| Relay::bind(&relay, &options.server_id, is_public)).transpose()?;

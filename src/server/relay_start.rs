@@ -9,7 +9,6 @@ pub(super) struct RelayStart {
     pub(super) listen: SocketAddr,
     /// The route that decides the relay's IP address, if the settings do not.
     pub(super) towards: Option<RouteToRedis>,
-    pub(super) leaves_first: bool,
     pub(super) fast_failover: bool,
 }
 
@@ -27,7 +26,7 @@ impl RelayStart {
                 manager.set_attributes(relay.publish(&manager.attributes()));
             }
         }
-        relay.serve(manager.clone(), self.leaves_first);
+        relay.serve(manager.clone());
         if let Some(partners) = relay.partners() {
             partners.send_crash_markers(listen);
             if self.fast_failover {

@@ -140,7 +140,7 @@ async fn redirected_join_keeps_reservation_and_data() {
         let mut connection = second.accept().await;
         let input = connection.seat("JoinRoom").await;
         let kept = json!({ "roomType": "arena", "roomId": "arena-1", "reservation": reservation, "reservations": true,
-            "addresses": true, "reasons": true, "counts": true, "playerData": { "hat": 3 } });
+            "addresses": true, "reasons": true, "counts": true, "returns": true, "playerData": { "hat": 3 } });
         assert_eq!(input, kept);
         connection.say(json!([3, "RoomMessage", { "type": "hello", "data": 5 }])).await;
         connection.0.send(Message::binary(vec![1, 2])).await.expect("sent");

@@ -29,7 +29,9 @@ public static class Promise
         switch (order["do"].As<string>())
         {
             case "join":
-                _room = await client.JoinAsync(Harness.Arguments[1], order["playerData"]);
+                _room = await (order["byType"].As<bool>()
+                    ? client.JoinOrCreateAsync("game", new JoinOptions { Private = true, PlayerData = order["playerData"] })
+                    : client.JoinAsync(Harness.Arguments[1], order["playerData"]));
                 _room.MessageReceived += message => Heard.Add(new object[] { message.Type, message.Data });
                 _room.ErrorReceived += error => Heard.Add(new object[] { "$error", error.Message });
                 _room.StatusChanged += change =>
@@ -37,6 +39,9 @@ public static class Promise
                     GivenBack.AddRange(change.Uncertain.Concat(change.Unsent).Select(message => message.Type));
                     if (change.Status == RoomStatus.Left) _reason = change.Error?.Message;
                 };
+                return JsonValue.Null;
+            case "leave":
+                await _room.LeaveAsync();
                 return JsonValue.Null;
             case "send":
                 That(_room.Send(order["type"].As<string>(), order["data"]), "the send is accepted");

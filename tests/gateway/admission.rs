@@ -132,8 +132,8 @@ async fn next_check_reads_what_on_leave_wrote() {
     for gateway in 0..2 {
         let servers = start(memory(), Queue::new("club")).await;
         let mut ada = log_in(&servers[gateway], "ada").await;
-        // Ada leaves by joining the same room, by joining another room, and by a call.
-        for (leaves, key) in ["red", "red", "blue", "green"].into_iter().enumerate() {
+        // Ada leaves by joining another room, and by a call.
+        for (leaves, key) in ["red", "blue", "green"].into_iter().enumerate() {
             if key == "green" {
                 ada.call("LeaveRoom", json!({})).await.expect("a response");
             }

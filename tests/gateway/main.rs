@@ -44,7 +44,6 @@ mod room_quota;
 mod saved_check;
 mod seats;
 mod servers;
-mod side_seats;
 mod single_rooms;
 mod sleep;
 mod slow_lines;

@@ -33,7 +33,7 @@ async fn create_makes_another_room_if_its_reserved_one_is_gone() {
     let server = alone().await;
     let mut stranger = Raw::to(&server).await;
     let open = stranger.call("JoinRoom", json!({ "roomType": RELAY })).await;
-    let input = json!({ "create": RELAY, "roomId": "relay-99999", "reservation": "0".repeat(32) });
+    let input = json!({ "create": RELAY, "roomId": "relay-99999", "reservation": "1".repeat(32) });
     let joined = Raw::to(&server).await.call("JoinRoom", input).await;
     assert!(joined[2]["roomId"].is_string() && joined[2]["roomId"] != open[2]["roomId"], "{joined}");
 }

@@ -41,7 +41,7 @@ async fn open_room_search_skips_private_rooms([adapter, other]: [Arc<dyn Distrib
     assert!(matches!(anywhere, RoutingResult::Unavailable { .. }), "{anywhere:?}");
 
     let stored: RoomType = "relay$private".parse().expect("a valid name");
-    let second_choice = json!({ "roomId": "closed-0", "reservation": "0".repeat(32), "roomType": stored });
+    let second_choice = json!({ "roomId": "closed-0", "reservation": "1".repeat(32), "roomType": stored });
     for input in [json!({ "roomType": stored }), json!({ "roomType": stored, "watch": true }), second_choice] {
         let response = Raw::to(&server).await.call("JoinRoom", input.clone()).await;
         assert!(!response.to_string().contains(secret), "{input}: {response}");

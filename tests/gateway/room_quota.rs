@@ -131,7 +131,7 @@ async fn forged_reservation_cannot_bypass_the_quota() {
     let mut seated = Vec::new();
     for _ in 0..4 {
         let (_, response) =
-            join(&a, SCHOOL, json!({ "roomId": full[2]["roomId"], "reservation": "0".repeat(32) })).await;
+            join(&a, SCHOOL, json!({ "roomId": full[2]["roomId"], "reservation": "1".repeat(32) })).await;
         seated.push(response[0] == 1);
     }
     assert_eq!(seated, [true, true, false, false]);

@@ -185,14 +185,15 @@ async fn join_finds_or_creates_a_room_by_metadata() {
 }
 
 #[tokio::test]
-async fn a_player_is_in_one_room_at_a_time() {
+async fn a_second_join_returns_to_the_seat() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", seats(4), &script).await;
     let guest = Guest::new("p1");
-    guest.enter(&manager).await;
-    let twice = guest.join_type(&manager).await;
-    assert!(matches!(&twice, Err(JoinError::Invalid(text)) if text.contains("leave it first")), "{twice:?}");
+    let (first, second) = (guest.enter(&manager).await, guest.again().enter(&manager).await);
+    assert_eq!(first.room_id, second.room_id);
+    assert_ne!(first.session_token, second.session_token);
+    assert_eq!(manager.room(&first.room_id).map(|room| room.player_count()), Some(1));
     manager.leave(&guest.id, "moving on").await;
     assert_eq!(script.count("leave p1 moving on"), 1);
     assert!(manager.player_room(&guest.id).is_none());

@@ -8,7 +8,7 @@ use std::{
 use roomraft::{
     adapter::{Consistency, DistributedAdapter},
     clock::Clock,
-    model::{NewRoom, RoomQuery, RoomState, RoomType, RoomTypeSpec},
+    model::{NewRoom, RoomQuery, RoomState, RoomTypeSpec},
     room::{JoinError, RoomError},
 };
 use serde_json::{Value, json};
@@ -282,20 +282,4 @@ async fn stopping_a_server_during_a_short_outage_loses_no_state() {
     assert_eq!((row.state, row.server_id), (RoomState::Parked, None));
     let saved = backend.load_snapshot(&room).await.expect("an answer").expect("a snapshot");
     assert_eq!(saved.state["written"], "after the snapshot");
-}
-
-#[tokio::test]
-async fn joining_a_second_room_returns_unavailable_if_the_room_lookup_fails() {
-    let (backend, flaky, adapter) = flaky();
-    let (manager, script) = (serving(&adapter, "s1", seats(4), &Script::default()).await, Script::default());
-    manager.set_beside_other_seats(RoomType::new("lobby").expect("a valid type"), true);
-    let other = serving(&backend, "s2", seats(4), &script).await;
-    let elsewhere = other.create(&probe_type(), Value::Null).await.expect("a room");
-    let ann = Guest::new("ann");
-    manager.create(&probe_type(), Value::Null).await.expect("a room");
-    ann.enter(&manager).await;
-
-    flaky.unavailable.store(true, Ordering::SeqCst);
-    let outcome = manager.join_by_id(elsewhere.id(), ann.id.clone(), ann.connection.clone()).await;
-    assert!(matches!(outcome, Err(JoinError::Unavailable(_))), "{outcome:?}");
 }

@@ -21,7 +21,6 @@ struct Party {}
 impl Room for Party {
     type Input = ();
     const CLIENTS_MAY_CREATE: bool = false;
-    const BESIDE_OTHER_SEATS: bool = true;
 }
 
 #[tokio::test(start_paused = true)]
@@ -43,7 +42,6 @@ async fn queue_of_a_replaced_connection_ends() {
     let (connection, mut queue) = Connection::new(64);
     let session = joined(manager.join_or_create(&probe_type(), ann.id.clone(), connection.clone(), Value::Null).await);
     let writer = tokio::spawn(async move { while queue.recv().await.is_some() {} });
-    assert!(matches!(ann.enter_fails(&manager).await, JoinError::Invalid(text) if text.contains("reconnect")));
     joined(ann.reconnect(&manager, &session.session_token).await);
     timeout(Duration::from_secs(1), writer).await.expect("the loop ends").expect("no panic");
 }
@@ -62,7 +60,6 @@ async fn each_way_to_define_applies_all_constants_of_a_room() {
         let join = || manager.join_or_create(&room_type, ann.id.clone(), ann.connection.clone(), Value::Null);
         join().await.expect_err("no join creates it");
         manager.create(&room_type, Value::Null).await.expect("capacity");
-        ann.enter(&manager).await;
         joined(join().await);
     }
     let guild = RoomId::named("guild", "foxes").expect("a valid key");

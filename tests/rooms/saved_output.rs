@@ -216,10 +216,14 @@ async fn room_with_a_saved_end_stays_until_its_endings_are_stored() {
     let Server { manager: first, flaky, .. } = Server::start(lab.flaky(), "s1", payer).await;
     let mut ann = Guest::new("ann");
     let room = ann.enter(&first).await.room_id;
+    let absent = Guest::new("bob");
+    absent.enter(&first).await;
+    absent.connection.close();
     close(&flaky.endings_gate);
     say(&first, &ann, "take", Value::Null).await;
     ann.next_of("$left").await;
     sleep(Duration::from_secs(5)).await;
+    assert!(record(first.adapter(), &room).await.is_some());
     flaky.silent.store(true, Ordering::SeqCst);
     lab.pass(16);
 

@@ -150,12 +150,14 @@ impl Game {
         game
     }
 
-    /// Returns Ada and Bob in their first round.
+    /// Returns Ada and Bob in their first round, in which he shows a sign.
     async fn duel(&self) -> [(Player, Place); 2] {
         let ada = self.search("ada").await;
         let bob = self.search("bob").await;
         let mut players = [ada.play().await, bob.play().await];
         until_state(&mut players[0].0, |state| state["round"] == 1).await;
+        // Only a player who has played can lose points.
+        players[1].0.say("show", json!("rock")).await.expect("connected");
         players
     }
 

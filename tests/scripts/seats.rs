@@ -51,5 +51,5 @@ async fn newcomer_does_not_enter_a_room_that_ends_with_the_player_who_has_left()
     ada.client.send("run", json!("throw null")).await.expect("sent");
     ada.until(|event| *event == Event::RolledBack).await;
     let refusal = Guest::try_join(&cluster, "cy", ada.room()).await.err().expect("no seat");
-    assert!(refusal.contains("not found"), "{refusal}");
+    assert!(refusal.contains("There is no room"), "{refusal}");
 }

@@ -24,7 +24,7 @@ const named = await Promise.all([client, client].map((each) => each.joinOrCreate
 assert.notEqual(named[0].playerId, named[1].playerId)
 const warn = mock.method(console, "warn", () => {})
 named.push(await new Client(process.argv[2], { keepSeat: true }).joinOrCreate("relay", { seatName: "ada" }))
-assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [["roomraft: keepSeat needs a page with sessionStorage"]])
+assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [["roomraft: keepSeat needs a page with localStorage"]])
 assert.equal(sessionStorage.length, 0)
 await Promise.all(named.map((each) => each.leave()))
 

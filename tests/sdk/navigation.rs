@@ -22,7 +22,9 @@ const PLAIN: &str = "<script type=module>
 </script>";
 /// Blocks the storage. While `isCut` is set, connections fail and the page's time runs a hundred times as fast.
 const OBSTACLES: &str = "<script>
-    Object.defineProperty(window, 'sessionStorage', { get() { throw new DOMException('denied', 'SecurityError') } })
+    for (const storage of ['sessionStorage', 'localStorage']) {
+        Object.defineProperty(window, storage, { get() { throw new DOMException('denied', 'SecurityError') } })
+    }
     let isCut = false, socket
     const wait = setTimeout
     setTimeout = (run, ms) => wait(run, isCut ? ms / 100 : ms)
@@ -70,6 +72,40 @@ async fn cached_page_is_away_until_back_and_a_frozen_one_stays() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
+async fn open_tabs_are_players_of_their_own_and_a_closed_one_passes_its_seat_on() {
+    let (_folder, node) = serve(PLAIN).await;
+    let (browser, url) = (Browser::start(), format!("http://{}/", node.gateway));
+    let join = async |page: &mut Page, name: &str| {
+        page.until("Boolean(globalThis.enter)", TEXT).await;
+        page.run(&format!("enter(client.joinOrCreate('sync', {{ playerData: '{name}' }}))")).await.expect("a seat")
+    };
+    let (mut first, mut second) = (browser.open(&url).await, browser.open(&url).await);
+    let seats = [join(&mut first, "ada").await, join(&mut second, "ada").await];
+    assert_ne!(seats[0], seats[1]);
+
+    first.reload().await;
+    second.reload().await;
+    assert_eq!(join(&mut second, "ada").await, seats[1]);
+    assert_eq!(join(&mut first, "ada").await, seats[0]);
+
+    // A duplicate starts with a copy of the tab's sessionStorage.
+    let session = first.run("JSON.stringify(sessionStorage)").await.expect("JSON");
+    let mut duplicate = browser.open(&format!("{url}rules")).await;
+    duplicate
+        .run(&format!("Object.assign(sessionStorage, JSON.parse({session})); location = '/'"))
+        .await
+        .expect("a link");
+    assert!(!seats.contains(&join(&mut duplicate, "ada").await));
+
+    second.close().await;
+    first.until(&format!("!room.state.players[{}].connected", seats[1]["player"]), "room.state").await;
+    first.until("navigator.locks.query().then(({ held }) => held.length === 2)", "navigator.locks.query()").await;
+    assert!(!seats.contains(&join(&mut browser.open(&url).await, "eve").await));
+    assert_eq!(join(&mut browser.open(&url).await, "ada").await, seats[1]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium"]
 async fn tutorial_creates_a_second_room_in_the_same_tab() {
     let (_folder, node) = serve(TUTORIAL).await;
     let browser = Browser::start();
@@ -94,11 +130,11 @@ async fn tutorial_without_storage_outlasts_the_clients_minute() {
     let mut page = browser.open(&format!("http://{}/", node.gateway)).await;
     create(&mut page).await;
     let cut = "import('/roomraft.js').then(({ Client: { prototype } }) => {
-        const { reconnect } = prototype
+        const { join } = prototype
         Object.assign(globalThis, { before: room, calls: 0 })
-        prototype.reconnect = function (token) {
+        prototype.join = function (...parts) {
             isCut = ++calls < 2
-            return reconnect.call(this, token)
+            return join.apply(this, parts)
         }
         isCut = true
         socket.close()

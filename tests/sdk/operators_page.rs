@@ -82,7 +82,7 @@ async fn page_in_chromium_marks_the_figures_of_a_dead_node_as_old() {
 async fn page_in_chromium_counts_seats_and_keeps_the_totals_without_redis() {
     let mut redis = RedisServer::start(&[]);
     let mut cluster = Cluster::new(1, &["--redis-url", &redis.url(), "--guests"]);
-    let lobby = "export default { settings: { besideOtherSeats: true } }";
+    let lobby = "export default {}";
     std::fs::write(cluster.folder.path().join("lobby.js"), lobby).expect("written");
     let mut node = cluster.nodes.remove(0).with(&["--room", "lobby=lobby.js", "--room", "match=sync"]);
     node.run_in(cluster.folder.path());

@@ -13,5 +13,4 @@ localStorage.guest ??= `guest:${crypto.getRandomValues(new Uint32Array(8)).join(
 const token: string = localStorage.guest
 
 export const playerId = `guest-${bytesToHex(sha256(utf8ToBytes(token))).slice(0, 32)}`
-// The page keeps the seat of a duel itself, for all tabs.
-export const client = createClient<Rooms>("/play", { token, keepSeat: false })
+export const client = createClient<Rooms>("/play", { token })

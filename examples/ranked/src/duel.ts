@@ -9,7 +9,7 @@ const POINTS_MAX = 32
 /** Each beats the one before it. */
 const SIGNS = ["rock", "paper", "scissors"]
 
-interface Seat { id: string; name: string; rating: number; score: number; sign: string | null; lastSign: string | null; isAway: boolean }
+interface Seat { id: string; name: string; rating: number; score: number; sign: string | null; lastSign: string | null; isAway: boolean; hasPlayed: boolean }
 interface State {
   seats: Seat[]
   /** From 1; 0 until the opponent has come. */
@@ -24,7 +24,7 @@ export default defineRoom({
 
   onCreate: startClock,
   onJoin(room, { id }, { name, skill }: Profile) {
-    room.state.seats.push({ id, name, rating: skill, score: 0, sign: null, lastSign: null, isAway: false })
+    room.state.seats.push({ id, name, rating: skill, score: 0, sign: null, lastSign: null, isAway: false, hasPlayed: false })
     if (room.state.seats.length < 2) return
     room.lock()
     nextRound(room)
@@ -44,7 +44,7 @@ export default defineRoom({
       const seat = seatOf(room.state, player.id)
       if (!SIGNS.includes(sign)) return room.refuse("There is no such sign.")
       if (room.state.round === 0 || seat.sign) return room.refuse("Wait for the next round.")
-      seat.sign = sign
+      Object.assign(seat, { sign, hasPlayed: true })
       if (room.state.seats.every((each) => each.sign)) endRound(room)
     },
   },
@@ -94,6 +94,8 @@ function beats(sign: string | null, other: string | null) {
 
 function finish(room: Duel, winner: Seat) {
   const loser = room.state.seats.find((seat) => seat !== winner)!
+  // Cancel can always cross the join.
+  if (!loser.hasPlayed) return room.dispose("One player has not played. The duel is not rated.")
   // Elo: a win against a better player gives more.
   const points = Math.round(POINTS_MAX / (1 + 10 ** ((winner.rating - loser.rating) / 400)))
   room.state.result = { winner: winner.id, loser: loser.id, points }

@@ -10,8 +10,8 @@ tabs.onmessage = () => setText("notice", "The game has moved here from your othe
 
 for (;;) {
   try {
-    if (!localStorage.duel) await showMenu()
-    const duel = await (localStorage.duel ? resumeDuel() : findDuel())
+    if (location.hash !== "#duel") await showMenu()
+    const duel = await findDuel()
     if (duel) await playDuel(duel)
   } catch (error) {
     await offerReturn(error as RoomraftError)
@@ -42,6 +42,7 @@ async function joinBoard() {
   return board
 }
 
+/** Returns to the duel that the player is in, if there is one. */
 async function findDuel() {
   setText("news", "Looking for an opponent …")
   const search = new AbortController()
@@ -51,22 +52,13 @@ async function findDuel() {
   } catch (error) {
     if (!search.signal.aborted) throw error
     setText("news", "")
-  }
-}
-
-/** Returns to the duel of the page before a reload, or of another tab. */
-async function resumeDuel() {
-  try {
-    return await client.reconnect<"duel">(localStorage.duel)
-  } catch (error) {
-    if (isOffline(error as RoomraftError)) throw error
-    delete localStorage.duel
-    setText("news", "Your last duel has ended.")
+    history.replaceState(null, "", "#")
   }
 }
 
 async function playDuel(duel: Duel) {
-  localStorage.duel = duel.token
+  // A reloaded page then skips the menu.
+  history.replaceState(null, "", "#duel")
   duel.onState(() => drawDuel(duel))
   for (const button of element("signs").querySelectorAll("button")) {
     button.onclick = () => duel.request("show", button.value).catch(showError)
@@ -76,7 +68,7 @@ async function playDuel(duel: Duel) {
   const end = await showUntil("duel", untilLeft(duel))
   clearInterval(clock)
   if (end?.code !== "REMOVED" || end.reason === "replaced") throw end
-  delete localStorage.duel
+  history.replaceState(null, "", "#")
   const { result } = duel.state
   setText("news", result ? `You have ${result.winner === playerId ? "won" : "lost"} ${result.points} points.` : end.message)
   setList("last", seatLines(duel))

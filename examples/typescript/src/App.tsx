@@ -3,14 +3,14 @@ import { useOwn, useRoom, useRoomState, useStatus, useTimeLeft } from "roomraft/
 import { client, type CardsRoom } from "./client"
 
 export function App() {
-  // With the stored name, a reloaded page joins at once, and gets its seat back.
+  // A reloaded tab joins at once. A new one proposes the last name, with which a player gets its seat back.
   const [playerData, setPlayerData] = useState({ name: sessionStorage.getItem("name") ?? "" })
   const join = (signal: AbortSignal) => client.joinOrCreate("cards", { playerData, signal })
   const { room, error } = useRoom(playerData.name ? join : null, [playerData])
 
   function enter(form: FormData) {
-    const name = String(form.get("name"))
-    sessionStorage.setItem("name", name)
+    const name = String(form.get("name")).trim()
+    for (const storage of [sessionStorage, localStorage]) storage.setItem("name", name)
     setPlayerData({ name })
   }
 
@@ -18,7 +18,7 @@ export function App() {
   if (playerData.name && !error) return <p>Joining …</p>
   return (
     <form action={enter}>
-      <input name="name" placeholder="Your name" defaultValue={playerData.name} maxLength={20} required />
+      <input name="name" placeholder="Your name" defaultValue={localStorage.getItem("name") ?? ""} maxLength={20} required />
       <button>Play</button>
       <p role="alert">{error?.message}</p>
     </form>

@@ -50,7 +50,6 @@ pub(in crate::client) enum Login {
     Tried,
     /// A server has accepted the token before, so this one's verdict is not looked at.
     Repeated,
-    Skipped,
 }
 
 /// What a search has for its owner.
@@ -275,7 +274,7 @@ impl Search {
         let token = {
             let mut memory = turn.context.memory.lock();
             memory.addresses.on_connected(link.url());
-            memory.login.clone().filter(|_| self.goal.login != Login::Skipped)
+            memory.login.clone()
         };
         // If a server is back, it was probably the client's network that failed.
         if self.unreachable.iter().any(|url| url == link.url()) {

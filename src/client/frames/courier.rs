@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::{
     event::{SeatEvent, Status},
+    late_leave::LateLeave,
     mailbox::Mailbox,
     player::{Player, Update},
     view::{Change, View},
@@ -30,22 +31,28 @@ pub(super) struct Shared {
 pub(super) struct Courier {
     shared: Arc<Shared>,
     view: View,
+    late_leave: Option<Box<LateLeave>>,
 }
 
 impl Courier {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, view: View::default() }
+        Self { shared, view: View::default(), late_leave: None }
     }
 
     /// Returns whether there is more to do.
     pub(super) fn advance(&mut self, turn: &Turn<'_>) -> bool {
         loop {
+            if let Some(leave) = &mut self.late_leave {
+                return leave.advance(turn);
+            }
             let Some(update) = self.shared.player.lock().poll(turn) else { return true };
             match update {
                 Update::Waiting(waiting) => self.push(SeatEvent::Waiting(waiting)),
                 Update::Seated { seat, team, has_state } => self.on_seated(seat, team, has_state),
                 Update::Session(report) => self.on_report(report, turn),
                 Update::Left { error, uncertain, unsent } => {
+                    let token = self.shared.player.lock().unheard_leave.take();
+                    self.late_leave = token.map(|token| Box::new(LateLeave::start(&token, turn)));
                     let mut mailbox = self.shared.mailbox.lock();
                     let uncertain = (!uncertain.is_empty()).then_some(SeatEvent::Uncertain(uncertain));
                     let unsent = (!unsent.is_empty()).then_some(SeatEvent::Unsent(unsent));
@@ -53,7 +60,9 @@ impl Courier {
                         mailbox.push(event);
                     }
                     mailbox.facts.status = Status::Left;
-                    return false;
+                    if self.late_leave.is_none() {
+                        return false;
+                    }
                 }
             }
         }

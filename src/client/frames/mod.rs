@@ -10,6 +10,7 @@
 mod courier;
 pub(super) mod event;
 mod follower;
+mod late_leave;
 pub(crate) mod lobby;
 mod mailbox;
 pub(super) mod match_options;

@@ -15,12 +15,13 @@ use crate::{
         ClientError, Joined, Message,
         connection::{link::Answer, search::Call},
         context::{Context, Countdown, Turn},
+        own_seats::{LEAVES_WAIT, join_key},
         session::{Report, Session, requests::RoomRequest},
     },
-    protocol::{ErrorCode, call},
+    protocol::{CANCELS, ErrorCode, RETURNS, call},
 };
 
-/// If a leave takes longer, the server frees the seat after the room's grace period.
+/// A leave that takes longer goes on after the seat has ended for the game.
 const LEAVE_TIME_MAX: Duration = Duration::from_secs(3);
 const LEAVE_RETRY: Duration = Duration::from_millis(250);
 
@@ -61,6 +62,7 @@ enum Leave {
 }
 
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Player {
     pub(super) session: Session,
     /// The call that takes the seat, until the first turn.
@@ -70,7 +72,17 @@ pub(super) struct Player {
     searches: Option<Arc<Mutex<Searches>>>,
     first_state: Option<Countdown>,
     is_resumed: bool,
+    /// See [`join_key`].
+    key: Option<String>,
+    counted: Option<Arc<str>>,
+    /// The end of its wait for earlier leaves.
+    waits_until: Option<Duration>,
+    has_begun: bool,
     leave: Leave,
+    /// Whether the leave takes back the call, since the game has not got the room yet.
+    cancels: bool,
+    /// The token of a seat whose leave no server has heard.
+    pub(super) unheard_leave: Option<String>,
     /// Why the player leaves, if the game has not asked for it.
     leave_error: Option<ClientError>,
     wants_check: bool,
@@ -90,6 +102,12 @@ impl Player {
         Self {
             session: Session::new(context),
             is_resumed: call.as_ref().is_some_and(|call| call.name == Some(call::RECONNECT_ROOM)),
+            key: ticket.as_ref().map(Ticket::key).or_else(|| join_key(&call.as_ref()?.input)),
+            counted: None,
+            waits_until: None,
+            has_begun: false,
+            cancels: false,
+            unheard_leave: None,
             call,
             ticket,
             searches,
@@ -129,6 +147,7 @@ impl Player {
     pub(super) fn leave(&mut self) {
         if matches!(self.leave, Leave::No) {
             self.leave = Leave::Wanted;
+            self.cancels = self.session.seat.is_none() || self.first_state.is_some();
             self.remember_room();
             self.waker.wake_by_ref();
         }
@@ -162,8 +181,8 @@ impl Player {
 
     pub(super) fn poll(&mut self, turn: &Turn<'_>) -> Option<Update> {
         self.waker.clone_from(turn.waker);
-        if let Some(call) = self.call.take() {
-            self.session.enter(call, turn);
+        if !self.has_begun && !self.begin(turn) && matches!(self.leave, Leave::No) {
+            return None;
         }
         if mem::take(&mut self.wants_check) {
             self.session.check(turn);
@@ -171,6 +190,7 @@ impl Player {
         loop {
             if matches!(self.leave, Leave::No) && self.ticket.as_ref().is_some_and(Ticket::is_replaced) {
                 self.leave = Leave::Wanted;
+                self.cancels = true;
                 self.leave_error = Some(replaced());
             }
             if self.has_left(turn) {
@@ -192,6 +212,32 @@ impl Player {
         }
     }
 
+    /// Makes the call, once the earlier leaves are over. Returns whether it has.
+    fn begin(&mut self, turn: &Turn<'_>) -> bool {
+        let returns = {
+            let own_seats = &turn.context.memory.lock().own_seats;
+            if own_seats.has_leaves() {
+                let until = *self.waits_until.get_or_insert_with(|| {
+                    own_seats.hurry_leaves(turn.waker);
+                    turn.after(LEAVES_WAIT)
+                });
+                if !turn.is_due(until) {
+                    return false;
+                }
+            }
+            self.key.as_ref().map(|key| own_seats.may_return(key))
+        };
+        self.has_begun = true;
+        self.ticket.iter_mut().for_each(|ticket| ticket.returns = returns == Some(true));
+        if let Some(mut call) = self.call.take() {
+            if let Some(returns) = returns {
+                call.input[RETURNS] = returns.into();
+            }
+            self.session.enter(call, turn);
+        }
+        true
+    }
+
     fn on_idle(&mut self, turn: &Turn<'_>) -> Option<Update> {
         let is_transferring = self.session.link().is_some_and(|link| link.is_transferring());
         if self.first_state.as_mut().is_some_and(|time| time.is_over(turn, is_transferring)) {
@@ -209,6 +255,7 @@ impl Player {
             Report::Entered { has_state } => {
                 self.ticket.iter_mut().for_each(|ticket| ticket.on_seated(is_staying));
                 self.first_state = (has_state && is_staying).then(|| Countdown::new(turn.context.config.join_deadline));
+                self.counted = self.key.as_ref().map(|key| turn.context.memory.lock().own_seats.add(key));
                 let team = self.ticket.as_ref().and_then(Ticket::team);
                 self.session.seat.clone().filter(|_| is_staying).map(|seat| Update::Seated { seat, team, has_state })
             }
@@ -243,7 +290,11 @@ impl Player {
             Leave::Asked { answer, until } => {
                 match answer.take() {
                     Some(Err(ClientError::Refused { code: ErrorCode::RateLimited, .. })) => {}
-                    Some(_) => return true,
+                    Some(Ok(_) | Err(ClientError::Refused { .. })) => {
+                        self.session.seat = None;
+                        return true;
+                    }
+                    Some(Err(_)) => return true,
                     None => return turn.is_due(*until),
                 }
                 self.leave = Leave::Retrying { at: turn.after(LEAVE_RETRY), until: *until };
@@ -253,7 +304,8 @@ impl Player {
             Leave::Retrying { .. } => return self.session.link().is_none(),
         };
         let Some(link) = self.session.link().filter(|_| !turn.is_due(until)) else { return true };
-        self.leave = Leave::Asked { answer: link.call(call::LEAVE_ROOM, json!({})), until };
+        let input = if self.cancels { json!({ CANCELS: true }) } else { json!({}) };
+        self.leave = Leave::Asked { answer: link.call(call::LEAVE_ROOM, input), until };
         false
     }
 
@@ -275,9 +327,15 @@ impl Player {
     }
 
     fn finish(&mut self, error: Option<ClientError>) -> Option<Update> {
-        if matches!(mem::replace(&mut self.leave, Leave::Done), Leave::Done) {
+        let leave = mem::replace(&mut self.leave, Leave::Done);
+        if matches!(leave, Leave::Done) {
             return None;
         }
+        let is_seated = self.session.is_in_room() && !matches!(error, Some(ClientError::Removed { .. }));
+        let is_unheard = is_seated && !matches!(leave, Leave::No | Leave::Abandoned) && !self.cancels;
+        let token = self.session.seat.as_ref().map(|seat| seat.session_token.clone());
+        self.unheard_leave = token.filter(|token| is_unheard && !token.is_empty());
+        self.counted = None;
         self.remember_room();
         self.ticket = None;
         let error = self.leave_error.take().or(error);

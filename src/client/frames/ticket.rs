@@ -22,7 +22,7 @@ use crate::{
         session::join_call,
     },
     model::RoomId,
-    protocol::{ErrorCode, WANTS_ADDRESSES, WANTS_REASONS, call, message},
+    protocol::{ErrorCode, RETURNS, WANTS_ADDRESSES, WANTS_REASONS, call, message},
 };
 
 /// Gives a backoff of up to a second.
@@ -70,6 +70,8 @@ pub(super) struct Ticket {
     claim: Option<u64>,
     /// Proves to the next server how long the player has waited.
     resume: Option<String>,
+    /// Whether it asks for the seat that the login has. One that it finds after a wait would be another device's.
+    pub(super) returns: bool,
     stage: Stage,
     link: Option<Box<Link>>,
     found: Option<Match>,
@@ -78,7 +80,21 @@ pub(super) struct Ticket {
 impl Ticket {
     pub(super) fn new(options: MatchOptions, searches: Arc<Mutex<Searches>>, is_single: bool) -> Self {
         let claim = is_single.then(|| searches.lock().claim(queue(&options)));
-        Self { options, searches, claim, resume: None, stage: Stage::Pausing(None), link: None, found: None }
+        Self {
+            options,
+            searches,
+            claim,
+            resume: None,
+            returns: false,
+            stage: Stage::Pausing(None),
+            link: None,
+            found: None,
+        }
+    }
+
+    /// The same for searches that would return to the same seat.
+    pub(super) fn key(&self) -> String {
+        queue(&self.options).to_owned()
     }
 
     pub(super) fn team(&self) -> Option<usize> {
@@ -119,6 +135,7 @@ impl Ticket {
     /// Waits again if the seat is gone. Otherwise returns the error.
     pub(super) fn on_not_seated(&mut self, error: ClientError, turn: &Turn<'_>) -> Result<(), ClientError> {
         self.link = None;
+        self.returns &= !matches!(error, ClientError::Refused { .. });
         match error {
             ClientError::Refused { code: ErrorCode::NotFound, .. }
             | ClientError::DeadlinePassed { .. }
@@ -185,6 +202,9 @@ impl Ticket {
         let mut input = self.options.input.clone();
         input[WANTS_ADDRESSES] = true.into();
         input[WANTS_REASONS] = true.into();
+        if self.returns {
+            input[RETURNS] = true.into();
+        }
         if let Some(resume) = &self.resume {
             input["resume"] = json!(resume);
         }
@@ -204,6 +224,7 @@ impl Ticket {
     fn on_notice(&mut self, name: &str, data: &Value) -> Option<TicketNews> {
         match name {
             message::WAITING => {
+                self.returns = false;
                 self.resume = data["resume"].as_str().map(str::to_owned).or(mem::take(&mut self.resume));
                 Some(TicketNews::Waiting(Waiting::read(data)))
             }

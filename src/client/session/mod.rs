@@ -485,9 +485,9 @@ impl Session {
             Some(seat) if seat.session_token.is_empty() => {
                 join_call(json!({ "roomId": seat.room_id, "watch": true }), context)
             }
-            // A session token needs no login, but a `Client` may use the connection for other calls.
+            // A session token needs no login, but a join that a crash has undone does.
             Some(seat) => {
-                let login = if context.handle == Handle::Client { Login::Repeated } else { Login::Skipped };
+                let login = if context.handle == Handle::Client { Login::Repeated } else { Login::Tried };
                 let mut call = resume_call(&seat.session_token, login, context);
                 call.input[REMEMBERS] = true.into();
                 call.input[LAST_SEND] = self.outbox.last_number().into();

@@ -12,6 +12,7 @@ use super::{
     server::{Server, Servers},
 };
 use crate::{
+    manager::players::pass_message,
     model::{KeptLogin, PlayerId, RoomId},
     protocol::{
         RequestError,
@@ -66,6 +67,12 @@ impl TestPlayer {
         let all = servers.lock().clone();
         let mut place = all.iter().position(|server| !server.dead.is_cancelled());
         let mut reservation = None;
+        // A name stands for a login.
+        if let (Some(server), JoinTarget::Type { room_type, metadata, .. }) = (place, &target)
+            && let Some(room_id) = all[server].manager.own_rooms(&id, room_type, false, metadata).await?.pop()
+        {
+            target = JoinTarget::Room(room_id);
+        }
         loop {
             let Some(server) = place else { panic!("there is no server") };
             let request = JoinRequest::new(target, id.clone(), connection.clone());
@@ -123,7 +130,8 @@ impl TestPlayer {
                 self.current_server().filter(|server| server.manager.is_serving() && !server.dead.is_cancelled());
             if !self.seen.has_moved
                 && let Some(server) = server
-                && server.manager.handle_message(self.id(), message_type, data.clone()).await.is_ok()
+                && let Some(room) = server.manager.sessions().room_by_id(self.id(), self.room_id())
+                && pass_message(&room, self.id(), message_type, data.clone()).await.is_ok()
             {
                 return;
             }

@@ -194,13 +194,13 @@ impl<R: Room> TestRoom<R> {
         }
     }
 
-    /// Tries to join a player with the given data.
+    /// Tries to join a player with the given data. One that is in the room already [reconnects](Self::reconnect).
     ///
     /// # Errors
     /// Fails if the room is full or locked, or if `admit`, `check_join` or `on_join` returns an error.
     ///
     /// # Panics
-    /// If the name is not a valid player id, or the player is already in the room.
+    /// If the name is not a valid player id.
     pub fn try_join(&mut self, name: &str, data: Value) -> Result<PlayerId, RoomError> {
         self.enter(name, data, None)
     }
@@ -213,7 +213,10 @@ impl<R: Room> TestRoom<R> {
 
     fn enter(&mut self, name: &str, data: Value, team: Option<usize>) -> Result<PlayerId, RoomError> {
         let Ok(id) = PlayerId::new(name) else { panic!("{name:?} is not a valid player id") };
-        assert!(self.stage.context.player(&id).is_none(), "{name} is in the room already");
+        if self.stage.context.player(&id).is_some() {
+            self.reconnect(&id);
+            return Ok(id);
+        }
         if self.stage.context.is_full() {
             return Err("the room is full".into());
         }

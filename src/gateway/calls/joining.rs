@@ -10,7 +10,7 @@ use super::{
     Caller,
     budget::MISS_PRICE,
     fallback::{Fallback, undo_redirect},
-    room_info::refusal_reason,
+    room_info::{refusal_reason, refusal_sentence},
     route::{Referral, Route},
     seat::Seat,
 };
@@ -19,7 +19,8 @@ use crate::{
         config::DuplicateJoinPolicy,
         socket::packets::{EntryExtras, JoinCheck, check_join},
     },
-    model::{KeptLogin, PlayerId, Public, RoomId, RoomType},
+    manager::refusal::room_not_open,
+    model::{KeptLogin, Metadata, PlayerId, Public, RoomId, RoomType, SeatId},
     protocol::{
         CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, ReconnectRoomInput, RedirectMessage, RefusalReason,
         add_relay_offer, check_stored_size, message, values,
@@ -41,9 +42,9 @@ const MISS_PAUSE: Duration = Duration::from_secs(1);
 const BAN_LOOKUP_AGE_MAX: Duration = Duration::from_millis(100);
 
 struct Admitted {
-    /// Whether the join releases a seat that the player holds on another connection.
-    displaces: bool,
     was_in_room: bool,
+    /// The rooms of the player's login that fit a join by type, if the client wants to return to or avoid them.
+    own_rooms: Vec<RoomId>,
 }
 
 impl Caller {
@@ -54,7 +55,7 @@ impl Caller {
             undo_redirect(&mut input);
         }
         self.registered = self.registration();
-        let Admitted { displaces, was_in_room } = match self.admit(&input).await {
+        let Admitted { was_in_room, own_rooms } = match self.admit(&input, &extras).await {
             Ok(admitted) => admitted,
             Err((code, problem)) => return self.fail(id, code, &problem),
         };
@@ -63,19 +64,22 @@ impl Caller {
         let watches = input.watch;
         let wanted_room = input.room_id.clone().or_else(|| input.room_type.as_ref().map(RoomType::as_room_id));
         self.introduce(&extras, &input.player_data);
-        let outcome = self.enter_within_quota(&id, input, extras, displaces, &fallback).await;
+        let mut outcome = self.enter_within_quota(&id, input, extras, own_rooms, &fallback).await;
         let mut reason = RefusalReason::Unknown;
-        match &outcome {
+        match &mut outcome {
             Ok(_) => {
                 self.visitor.client_hash = 0;
                 histogram!("roomraft_gateway_join_seconds").record(began.elapsed());
             }
-            Err(JoinError::NotFound(_)) => {
+            Err(error @ JoinError::NotFound(_)) => {
                 if names_room {
                     self.missed().await;
                 }
                 if let Some(room_id) = wanted_room.filter(|_| id.wants_reason) {
                     reason = refusal_reason(&self.shared.manager, &room_id, watches).await;
+                    if *error == room_not_open(&room_id) {
+                        *error = JoinError::NotFound(refusal_sentence(&room_id, reason));
+                    }
                 }
             }
             Err(_) => {}
@@ -84,6 +88,7 @@ impl Caller {
         self.answer(id, outcome, reason);
         self.settle_seats(before).await;
         if is_seated {
+            self.note_seat();
             Box::pin(self.report_fallback(fallback)).await;
         }
         if is_seated && self.user.is_some() && began.elapsed() > BAN_LOOKUP_AGE_MAX {
@@ -91,8 +96,8 @@ impl Caller {
         }
     }
 
-    /// Checks whether the player may join, and releases any conflicting seat. The error is sent to the player.
-    async fn admit(&mut self, input: &JoinRoomInput) -> Result<Admitted, (ErrorCode, String)> {
+    /// Checks whether the player may join, and releases this connection's seat. The error is sent to the player.
+    async fn admit(&mut self, input: &JoinRoomInput, extras: &EntryExtras) -> Result<Admitted, (ErrorCode, String)> {
         let manager = &self.shared.manager;
         let config = &self.shared.config;
         check_size(input, config.player_data_bytes_max).map_err(|problem| (ErrorCode::InvalidRequest, problem))?;
@@ -100,15 +105,11 @@ impl Caller {
             let problem = "only a queue can give a room the option `queue`: choose another name";
             return Err((ErrorCode::InvalidRequest, problem.to_owned()));
         }
-        let room_id = input.room_id.as_ref();
-        let room_type = input.room_type.as_ref();
-        let refusal = |error: JoinError| (code_of(&error), error.to_string());
-        let displaces = !input.watch && !manager.gives_side_seat(room_id, room_type).await.map_err(refusal)?;
-        let was_in_room = if displaces { self.is_in_room() } else { self.has_seat() };
+        let was_in_room = self.has_seat();
         let needs_login = self.shared.authenticator.is_required();
         match check_join(was_in_room, config.duplicate_join_policy, self.user.as_ref(), needs_login) {
             JoinCheck::Allow => {}
-            JoinCheck::LeaveFirst => self.leave_other_room(input, displaces).await,
+            JoinCheck::LeaveFirst => self.leave_other_room(input).await,
             JoinCheck::InRoom => {
                 if let Some(room_id) = &input.room_id
                     && let Some(seat_id) = input.reservation
@@ -119,16 +120,22 @@ impl Caller {
             }
             JoinCheck::NoLogin => return Err(self.visitor.login_required()),
         }
-        if let Some(user) = &self.user {
-            // Use the logged-in user's player id. The current id can differ, because `Authenticate` leaves the id
-            // unchanged while the player is in a room.
-            self.player_id = user.player_id.clone();
-            // A failed ban lookup can be ignored: without the registry, the join fails anyway.
-            if let Some(problem) = self.ban_of(&self.player_id).await {
-                return Err((ErrorCode::Unauthorized, problem));
-            }
+        let Some(user) = &self.user else { return Ok(Admitted { was_in_room, own_rooms: Vec::new() }) };
+        // The current id can differ, because `Authenticate` leaves the id unchanged while the player is in a room.
+        self.player_id = user.player_id.clone();
+        let asks = extras.returns.is_some() && input.room_id.is_none() && !input.watch && !extras.creates;
+        let own_rooms = async {
+            let Some(room_type) = input.room_type.as_ref().filter(|_| asks) else { return Ok(Vec::new()) };
+            let any = Metadata::default();
+            let metadata = input.query.as_ref().map_or(&any, |query| &query.metadata);
+            self.shared.manager.own_rooms(&self.player_id, room_type, input.private, metadata).await
+        };
+        // On Redis both share a round trip. A failed ban lookup can be ignored: without the registry, the join fails anyway.
+        match tokio::join!(self.ban_of(&self.player_id), own_rooms) {
+            (Some(problem), _) => Err((ErrorCode::Unauthorized, problem)),
+            (None, Err(error)) => Err((code_of(&error), error.to_string())),
+            (None, Ok(own_rooms)) => Ok(Admitted { was_in_room, own_rooms }),
         }
-        Ok(Admitted { displaces, was_in_room })
     }
 
     /// Passes the join to the manager. If that creates a room, the room counts against the address's quota.
@@ -137,7 +144,7 @@ impl Caller {
         id: &CallId,
         mut input: JoinRoomInput,
         extras: EntryExtras,
-        displaces: bool,
+        own_rooms: Vec<RoomId>,
         fallback: &Fallback,
     ) -> Result<Option<Referral>, JoinError> {
         // A join by id can create a room in two cases: the room is a named room, or the reservation has expired.
@@ -149,7 +156,7 @@ impl Caller {
         let reserved_in = input.room_id.clone().filter(|_| input.reservation.is_some());
         self.drop_risky_reservation(&mut input, &budget).await;
         let mut join = self.join_request(id.clone(), input, extras.creates, budget.clone(), fallback)?;
-        join.is_side_seat = Some(!displaces);
+        join.set_own_rooms(own_rooms, extras.returns == Some(true));
         join.options_order = extras.options_order;
         let outcome = Route::new(self, Some(id)).enter(EntryRequest::join(join)).await;
         if let Some(found) = self.room_of(&outcome).filter(|found| reserved_in.is_some_and(|asked| asked != **found)) {
@@ -198,8 +205,15 @@ impl Caller {
         self.answer(id, outcome, RefusalReason::Unknown);
         self.settle_seats(before).await;
         if is_seated {
+            self.note_seat();
             Box::pin(self.report_fallback(fallback)).await;
             self.kick_if_banned().await;
+        }
+    }
+
+    fn note_seat(&self) {
+        if let Some(seat) = self.seat.as_ref().filter(|seat| self.user.is_some() && !seat.joined.is_watching()) {
+            self.shared.manager.note_seat(&seat.joined.player_id, &seat.joined.room_id);
         }
     }
 
@@ -220,6 +234,7 @@ impl Caller {
             && let Some(seat_id) = input.reservation
             && budget.check().is_err()
             && seat_id.team().is_none()
+            && seat_id != SeatId::OWN
             && self.shared.manager.redirect_to_owner(room_id).await.is_some()
         {
             input.reservation = None;
@@ -257,14 +272,11 @@ impl Caller {
     }
 
     /// Releases the player's seat before a join, unless the seat is in the target room.
-    async fn leave_other_room(&mut self, input: &JoinRoomInput, displaces: bool) {
+    async fn leave_other_room(&mut self, input: &JoinRoomInput) {
         let keeps_id = self.user.as_ref().is_none_or(|user| user.player_id == self.player_id);
         let kept = input.room_id.as_ref().filter(|_| keeps_id && !input.watch);
         if self.seat.as_ref().is_some_and(|seat| seat.joined.is_watching() || Some(&seat.joined.room_id) != kept) {
             self.leave("joined another room").await;
-        }
-        if displaces {
-            self.shared.manager.displace(&self.player_id, self.connection.id(), kept).await;
         }
     }
 
@@ -311,7 +323,6 @@ impl Caller {
             watches: input.watch,
         })?;
         join.may_have_held_seat = !keeps_reservations && self.user.is_some();
-        join.may_rejoin = self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::AutoLeave;
         join.budget = budget;
         join.wanted = wanted.map(Public::parse).transpose()?;
         Ok(join)
@@ -324,7 +335,7 @@ impl Caller {
             .flatten()
             .map(Into::into);
         let EntryExtras { counts, remembers, last_send, .. } = *extras;
-        self.connection.set_arrival(Arrival { counts, remembers, last_send, player_data, is_automatic: false });
+        self.connection.set_arrival(Arrival { counts, remembers, last_send, player_data, ..Arrival::default() });
         self.connection.set_reads_list_shifts(extras.list_shifts);
         self.connection.reset_sends();
     }
@@ -405,7 +416,7 @@ impl Caller {
     }
 }
 
-fn code_of(error: &JoinError) -> ErrorCode {
+pub(super) fn code_of(error: &JoinError) -> ErrorCode {
     match error {
         JoinError::NotFound(_) => ErrorCode::NotFound,
         JoinError::Unavailable(_) => ErrorCode::Unavailable,

@@ -35,7 +35,6 @@ use self::{
     seat::Seat,
 };
 use super::{
-    config::DuplicateJoinPolicy,
     login::User,
     room_lists::ListWatch,
     shared::{Shared, Visitor},
@@ -138,7 +137,7 @@ impl Caller {
                 self.join(id, input, *extras).await;
             }
             Call::Reconnect { id, input, extras, .. } => self.reconnect(id, input, *extras).await,
-            Call::Leave { id } => self.leave_room(id).await,
+            Call::Leave { id, cancels } => self.leave_room(id, cancels).await,
             Call::List { id, input } => match list(&self.shared.manager, input.into_inner()).await {
                 Ok(page) => {
                     self.charge(list_price(page.rooms.len()));
@@ -151,7 +150,7 @@ impl Caller {
                 Ok(room_id) => self.info(id, &room_id).await,
                 Err(failure) => self.fail_adapter(id, &failure),
             },
-            Call::FindMatch { id, input, .. } => self.find_match(id, input.into_inner()).await,
+            Call::FindMatch { id, input, returns, .. } => self.find_match(id, input.into_inner(), returns).await,
             Call::CheckServer { id } => {
                 send(&self.connection, &id.response(json!({ "ready": self.shared.manager.is_serving() })));
             }
@@ -184,39 +183,16 @@ impl Caller {
         self.shared.manager.server_epoch().map(|server| server.epoch)
     }
 
-    /// Whether the player is in a room, through this connection or another one on this server. Additional ("side")
-    /// seats on other connections do not count.
-    pub(super) fn is_in_room(&self) -> bool {
-        self.has_seat() || self.shared.manager.sessions().room(&self.player_id).is_some()
-    }
-
     /// Whether this connection has a seat or is spectating.
     pub(super) fn has_seat(&self) -> bool {
         let sessions = self.shared.manager.sessions();
-        let is_known = |Seat { joined, .. }: &Seat| {
-            sessions
-                .room(&joined.player_id)
-                .or_else(|| sessions.room_by_id(&joined.player_id, &joined.room_id))
-                .is_some()
-        };
+        let is_known = |Seat { joined, .. }: &Seat| sessions.room_by_id(&joined.player_id, &joined.room_id).is_some();
         self.seat.as_ref().is_some_and(|seat| seat.is_relayed_or_spectating() || is_known(seat))
     }
 
-    async fn leave_room(&mut self, id: CallId) {
-        let is_by_another = self.seat.is_none();
-        self.leave("left").await;
-        let manager = &self.shared.manager;
-        if is_by_another && self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::Reject {
-            // The player may still have a seat through a lost connection. Free that seat, or the `Reject` policy would
-            // block the player's next join.
-            if self.is_in_room() {
-                manager.displace(&self.player_id, self.connection.id(), None).await;
-            } else if self.user.is_some()
-                && !self.connection.is_closed()
-                && let Err(failure) = manager.leave_elsewhere(&self.player_id).await
-            {
-                return self.fail_adapter(id, &failure);
-            }
+    async fn leave_room(&mut self, id: CallId, cancels: bool) {
+        if !(cancels && self.seat.as_ref().is_some_and(|seat| seat.arrival.has_returned)) {
+            self.leave("left").await;
         }
         self.respond(id, &LeaveRoomOutput { success: true });
     }
@@ -272,7 +248,7 @@ impl Caller {
     async fn authenticate(&mut self, id: CallId, input: &AuthenticateInput) {
         let output = match self.shared.authenticate(&input.token).await {
             Ok(user) => {
-                if !self.is_in_room() {
+                if !self.has_seat() {
                     self.player_id = user.player_id.clone();
                 }
                 let profile = user.profile.clone();

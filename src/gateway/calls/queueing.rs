@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use serde_json::json;
 use tokio::time::{Instant, timeout};
 
-use super::Caller;
+use super::{Caller, joining::code_of};
 use crate::{
     gateway::socket::state::ConnectionState,
     matchmaking::{Entrant, Party, Presence},
@@ -21,9 +21,9 @@ struct Pings {
 }
 
 impl Caller {
-    pub(super) async fn find_match(&mut self, id: CallId, input: FindMatchInput) {
+    pub(super) async fn find_match(&mut self, id: CallId, input: FindMatchInput, returns: bool) {
         self.ticket = None;
-        match self.enter_queue(&id, input).await {
+        match self.enter_queue(&id, input, returns).await {
             Ok(()) => {}
             Err((ErrorCode::NotFound, problem)) => self.not_found(id, &problem, RefusalReason::Unknown),
             Err((code, problem)) => self.fail(id, code, &problem),
@@ -37,7 +37,12 @@ impl Caller {
         self.respond(id, &LeaveRoomOutput { success: true });
     }
 
-    async fn enter_queue(&mut self, id: &CallId, input: FindMatchInput) -> Result<(), (ErrorCode, String)> {
+    async fn enter_queue(
+        &mut self,
+        id: &CallId,
+        input: FindMatchInput,
+        returns: bool,
+    ) -> Result<(), (ErrorCode, String)> {
         if self.shared.authenticator.is_required() && self.user.is_none() {
             return Err(self.visitor.login_required());
         }
@@ -51,6 +56,15 @@ impl Caller {
             && let Some(problem) = self.ban_of(&player_id).await
         {
             return Err((ErrorCode::Unauthorized, problem));
+        }
+        if returns
+            && self.user.is_some()
+            && let Some(found) =
+                queue.own_match(&player_id).await.map_err(|error| (code_of(&error), error.to_string()))?
+        {
+            self.respond(id.clone(), &json!({}));
+            self.connection.send(found);
+            return Ok(());
         }
         let entrant = Entrant {
             player_id,

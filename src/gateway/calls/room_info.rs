@@ -45,6 +45,15 @@ pub(super) async fn refusal_reason(manager: &DistributedRoomManager, room_id: &R
     }
 }
 
+/// What a player reads.
+pub(super) fn refusal_sentence(room_id: &RoomId, reason: RefusalReason) -> String {
+    match reason {
+        RefusalReason::Full => format!("Room {room_id} is full."),
+        RefusalReason::Locked => format!("Room {room_id} has already started."),
+        _ => format!("There is no room {room_id}."),
+    }
+}
+
 async fn read(
     manager: &DistributedRoomManager,
     room_id: &RoomId,

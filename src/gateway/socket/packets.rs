@@ -7,10 +7,11 @@ use crate::{
     gateway::{DuplicateJoinPolicy, User},
     model::{InternalName, Names, PlayerId, Preferences, Public, ServerEpoch},
     protocol::{
-        AuthenticateInput, COUNTS, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput, LAST_SEND,
-        ListRoomsInput, PLAYER_DATA, Packet, PacketError, PlayerInput, REMEMBERS, ROOM_KEY, ReconnectRoomInput,
-        RequestId, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, call_id, is_message, lenient, message,
-        normalize_names, not_handled, resolve_create, resolve_room_key, split_send_number, step_data, take_relay_offer,
+        AuthenticateInput, CANCELS, COUNTS, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput,
+        LAST_SEND, ListRoomsInput, PLAYER_DATA, Packet, PacketError, PlayerInput, REMEMBERS, RETURNS, ROOM_KEY,
+        ReconnectRoomInput, RequestId, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, call_id, is_message,
+        lenient, message, normalize_names, not_handled, resolve_create, resolve_room_key, split_send_number, step_data,
+        take_relay_offer,
     },
     util::key_order::KeyOrder,
 };
@@ -45,6 +46,7 @@ pub(in crate::gateway) enum Call {
     },
     Leave {
         id: CallId,
+        cancels: bool,
     },
     List {
         id: CallId,
@@ -62,6 +64,7 @@ pub(in crate::gateway) enum Call {
     FindMatch {
         id: CallId,
         input: Box<Public<FindMatchInput>>,
+        returns: bool,
         wants_addresses: bool,
     },
     CheckServer {
@@ -86,6 +89,7 @@ pub(in crate::gateway) struct EntryExtras {
     pub(in crate::gateway) offer: Option<ServerEpoch>,
     /// Whether a `JoinRoom` asks for a new room.
     pub(in crate::gateway) creates: bool,
+    pub(in crate::gateway) returns: Option<bool>,
     pub(in crate::gateway) list_shifts: bool,
     pub(in crate::gateway) counts: bool,
     pub(in crate::gateway) remembers: bool,
@@ -104,6 +108,7 @@ impl EntryExtras {
         Self {
             offer,
             creates,
+            returns: take(RETURNS).as_bool(),
             list_shifts: take(WANTS_LIST_SHIFTS) == true,
             counts: take(COUNTS) == true,
             remembers: is_reconnect && take(REMEMBERS) == true,
@@ -207,6 +212,8 @@ fn parse_call(packet: &[u8], id: Value, name: &str, mut input: Value) -> Result<
     let is_entry = matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM);
     let mut extras =
         if is_entry { EntryExtras::take(&mut input, name == call::RECONNECT_ROOM) } else { EntryExtras::default() };
+    let [returns, cancels] = [RETURNS, CANCELS]
+        .map(|flag| input.as_object_mut().and_then(|fields| fields.remove(flag)) == Some(Value::Bool(true)));
     let id = CallId { id, unknown_fields: normalize_names(name, &mut input), wants_reason };
     let order_of = |field: &str, value: &Value| {
         if KeyOrder::matters_for(value) {
@@ -233,11 +240,13 @@ fn parse_call(packet: &[u8], id: Value, name: &str, mut input: Value) -> Result<
             extras.player_data_order = order_of(PLAYER_DATA, &extras.player_data);
             Call::Reconnect { input: parse(&id, &mut input)?, id, wants_addresses, extras: Box::new(extras) }
         }
-        call::LEAVE_ROOM => Call::Leave { id },
+        call::LEAVE_ROOM => Call::Leave { id, cancels },
         call::LIST_ROOMS => Call::List { input: parse_public(&id, &mut input)?, id },
         call::WATCH_ROOMS => Call::WatchRooms { input: parse_public(&id, &mut input)?, id, wants_addresses },
         call::GET_ROOM_INFO => Call::Info { input: parse_public(&id, &mut input)?, id },
-        call::FIND_MATCH => Call::FindMatch { input: Box::new(parse_public(&id, &mut input)?), id, wants_addresses },
+        call::FIND_MATCH => {
+            Call::FindMatch { input: Box::new(parse_public(&id, &mut input)?), id, returns, wants_addresses }
+        }
         call::CHECK_SERVER => Call::CheckServer { id },
         call::LEAVE_QUEUE => Call::LeaveQueue { id },
         call::AUTHENTICATE => Call::Authenticate { input: parse(&id, &mut input)?, id },

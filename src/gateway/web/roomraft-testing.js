@@ -743,7 +743,7 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
     return this.#returns.after(async () => {
       await this.#connect();
       let sessionToken = isRestored && await this.#node.order({ savedSeat: [input.roomId, this.playerId] });
-      return sessionToken ? this.#enter("ReconnectRoom", { sessionToken }) : this.#enter("JoinRoom", input);
+      return sessionToken ? this.#enter("ReconnectRoom", { sessionToken }) : this.#enter("JoinRoom", { ...input, returns: !0 });
     });
   }
   /** @param {{ playerData?: unknown }} input */
@@ -751,7 +751,7 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
     return this.#returns.after(async () => {
       await this.#connect();
       try {
-        await this.#call("FindMatch", search);
+        await this.#call("FindMatch", { ...search, returns: !0 });
         let { roomId, reservation, team, code, message } = await this.#answer("a match");
         if (code) throw new RoomraftError(code, message);
         return this.team = team, await this.#enter("JoinRoom", { roomId, reservation, playerData });
@@ -787,7 +787,7 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
   leave() {
     return this.#returns.after(async () => {
       try {
-        this.status === "playing" && await this.#call("LeaveRoom", {});
+        this.status === "reconnecting" && this.#token && await this.takeSeatAgain(), this.status === "playing" && await this.#call("LeaveRoom", {});
       } finally {
         this.status = "left", await this.#close();
       }

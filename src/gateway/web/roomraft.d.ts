@@ -129,12 +129,12 @@ export interface ClientOptions {
    */
   singleSearch?: boolean
   /**
-   * Keeps seats in `sessionStorage` while the page is reloaded or its tab is discarded. After that, the same `joinOrCreate`,
-   * `findMatch` of the same queue, or `join` of the room's id or code resumes the seat, and takes a new one only if that is
-   * gone, or if the call has {@link JoinOptions.newSeat}.
+   * Keeps seats in `localStorage` for a reloaded or reopened page. There, the same `joinOrCreate`, `findMatch` of the same
+   * queue, or `join` of the room's id or code resumes the seat, and takes a new one only if that is gone, or if the call has
+   * {@link JoinOptions.newSeat}.
    *
-   * By default it is on where there is a `sessionStorage`, and a seat goes only to the same user: one with the same token, or
-   * with a JWT of the same subject. With `true`, it goes to any token.
+   * By default it is on in a page, and a seat goes only to the same user: one with the same token, or
+   * with a JWT of the same subject. With `true`, this tab's seat goes to any token.
    */
   keepSeat?: boolean
   /**
@@ -161,8 +161,8 @@ export interface JoinOptions {
    */
   newSeat?: boolean
   /**
-   * For players without a login: also keeps the seat in `localStorage`, under this name, such as the player's. A call with the
-   * same name then resumes it in any tab, as after a reload, and takes it from a tab that is still open. It needs
+   * For players without a login: names the player, in place of its `playerData`. A call with the same name resumes the seat
+   * in any tab, and takes it from a tab that is still open. It needs
    * {@link ClientOptions.keepSeat}.
    */
   seatName?: string
@@ -308,8 +308,8 @@ export interface Room {
 
   /**
    * Leaves the room once each open {@link request} is answered or has timed out, and reconnects for them if necessary. New
-   * requests reject with `UNAVAILABLE`. Never rejects: without a connection, the server frees the seat after the room's
-   * grace period.
+   * requests reject with `UNAVAILABLE`. Never rejects: without a connection, the client goes on trying to tell the room
+   * for a minute.
    */
   leave(): Promise<void>
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{END_LIMIT, Joins, Round, in_a_room, room_ended, seats::seat_target};
+use super::{Joins, Round, room_ended, seats::seat_target};
 use crate::{
     adapter::{Consistency, Creator},
     clock::millis,
@@ -17,8 +17,8 @@ use crate::{
         ServerEpoch, encoding::address_hash,
     },
     room::{
-        Connection, GroupRequest, JoinError, JoinOutcome, JoinRequest, JoinTarget, Redirect, RoomHandle,
-        actor::{Leaver, PlayerJoin, RoomCommand},
+        Connection, GroupRequest, JoinError, JoinOutcome, JoinRequest, JoinTarget, Redirect,
+        actor::{PlayerJoin, RoomCommand},
         entry::{
             attempt::{Attempt, Entered, EntryRequest, Join, Requester},
             policy::{Policy, Setback},
@@ -29,6 +29,8 @@ use crate::{
 
 impl DistributedRoomManager {
     /// Joins a player to a room of this server, or returns a redirect to the server that runs the room.
+    ///
+    /// A player who is in that room already gets its seat, with a new session token. Its other seats stay.
     ///
     /// If this future is dropped, the join still completes. If the connection is already closed when the join
     /// completes, the player counts as disconnected at once.
@@ -100,6 +102,12 @@ impl Joins {
     pub(super) async fn try_join(&self, join: &mut Join, player: &Requester, round: &mut Round) -> Attempt {
         const ENDED: &str = "every room that was found had just ended: try again";
         self.placement.resolve_single(&mut join.request.target).await?;
+        let local_room = join.request.target.room_id().and_then(|room_id| self.hosting.table.room(room_id));
+        if let Some(room) = local_room.filter(|room| room.player(&join.request.player_id).is_some())
+            && let Some(attempt) = Box::pin(self.enter_own_seat(&room, join, player)).await
+        {
+            return attempt;
+        }
         let token = round
             .left_behind
             .as_ref()
@@ -115,12 +123,12 @@ impl Joins {
         };
         let mut found = self.find_seat(&seat, join).await;
         if let Err(JoinError::NotFound(_)) = &found
-            && let JoinTarget::Room(room_id) = &join.request.target
-            && let Some(room) = self.hosting.table.room(room_id)
+            && let Some(room_id) = join.request.target.room_id()
+            && let Some(room) = Box::pin(self.room_here(&round.server, room_id)).await
         {
             // Box these rarely used futures to keep the join future small.
-            if let Some(token) = Box::pin(resumable_session(&room, &seat.player_id)).await {
-                return Box::pin(self.try_reconnect(&token, None, player, round)).await;
+            if let Some(attempt) = Box::pin(self.enter_own_seat(&room, join, player)).await {
+                return attempt;
             }
             // A player who lost its seat in a match does not get a new one.
             if join.request.reservation.and_then(SeatId::team).is_none() {
@@ -143,10 +151,6 @@ impl Joins {
         // Use the ids from the grant: a seat that was held earlier keeps its original seat id and player id.
         let player_id = grant.seat.player_id.clone();
         let token = token.on_seat(grant.seat.seat_id);
-        if player_id != seat.player_id && self.local.shared.sessions.room(&player_id).is_some() {
-            self.seats.give_back(grant.room.room_id, grant.seat.seat_id);
-            return Err(in_a_room(&player_id).into());
-        }
         let mut attempt = room_ended(ENDED);
         if let Some(room) = self.hosting.ensure_running(&round.server, &grant.room)? {
             let _pending = self.hosting.table.waitlist(room.id()).map(PendingJoin::new);
@@ -203,44 +207,28 @@ impl Joins {
         self.enter_room(&room, player, SessionToken::random(SeatId::random()), command, ENDED).await
     }
 
-    /// Finds or creates another room after a join by type was refused.
-    pub(super) async fn other_room(&self, join: &mut Join, policy: &mut Policy) -> Option<RoomId> {
+    /// Finds or creates a room for a join by type that has not refused or seated its player. `None` for other joins.
+    pub(super) async fn other_room(&self, join: &mut Join, policy: &mut Policy) -> Option<Result<RoomId, JoinError>> {
         let Some(JoinTarget::Type { room_type, options, metadata }) = join.wanted.as_deref() else { return None };
+        let (avoided, budget, order) = (&join.avoided, &join.budget, &join.options_order);
         let wanted = GroupRequest { metadata: metadata.clone(), ..GroupRequest::new(room_type.clone(), Vec::new()) };
         let is_usable = |room: &RoomRegistration| {
             !policy.was_refused_by(&room.room_id)
+                && !avoided.contains(&room.room_id)
                 && !room.server_id.as_ref().is_some_and(|owner| self.local.is_cut_from(owner))
         };
-        if let Some(room) = self.placement.room_for(&wanted, is_usable).await.ok()? {
-            return Some(room.room_id);
-        }
-        join.budget.check().ok()?;
-        let room = self
-            .placement
-            .place_room(
-                &Preferences::default(),
-                room_type,
-                join.options_order.apply(options),
-                metadata,
-                false,
-                Creator::Join,
-            )
-            .await
-            .ok()?;
-        join.budget.record(&room.room_id);
-        policy.made_room();
-        Some(room.room_id)
+        let open = self.placement.room_for(&wanted, is_usable).await;
+        let find = async {
+            if let Some(room) = open? {
+                return Ok(room.room_id);
+            }
+            budget.check()?;
+            let (anywhere, options) = (Preferences::default(), order.apply(options));
+            let room = self.placement.place_room(&anywhere, room_type, options, metadata, false, Creator::Join).await?;
+            budget.record(&room.room_id);
+            policy.made_room();
+            Ok(room.room_id)
+        };
+        Some(find.await)
     }
-}
-
-/// Returns the session token of a player who is already in this full or locked room. The token is unknown if the player
-/// has not reconnected since a restore. Such a player is removed to free the seat, unless the room is locked.
-async fn resumable_session(room: &RoomHandle, player_id: &PlayerId) -> Option<String> {
-    // A room that is being restored does not know its players yet.
-    tokio::time::timeout(END_LIMIT, room.begun()).await.ok()?.ok()?;
-    let token = room.player(player_id)?.session_token();
-    if token.is_none() && !room.is_locked() {
-        room.remove_player_and_wait(player_id, Leaver::Anybody, "joined again").await;
-    }
-    token
 }

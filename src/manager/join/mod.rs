@@ -7,6 +7,7 @@ mod attempt;
 mod fewer_seats;
 mod held_seat;
 mod named;
+mod own_seats;
 mod pending_rooms;
 mod reconnect;
 mod seats;
@@ -23,13 +24,13 @@ use tokio::{
 use self::{pending_rooms::PendingRooms, shortcut::ShortcutPause};
 use super::{
     DistributedRoomManager, handovers::Handovers, health::capacity_warning::CapacityWarning, hosting::Hosting,
-    local_server::LocalServer, placement::Placement, refusal::refusal, seats::Seats,
+    local_server::LocalServer, placement::Placement, seats::Seats,
 };
 use crate::{
     adapter::Consistency,
-    model::{PlayerId, RoomId, RoomState, RoomType, ServerEpoch, encoding::address_hash::of_player},
+    model::{PlayerId, RoomId, RoomState, SeatId, ServerEpoch, encoding::address_hash::of_player},
     room::{
-        JoinError, JoinOutcome, JoinRequest, Responder, RoomHandle,
+        JoinError, JoinOutcome, JoinRequest, Redirect, Responder, RoomHandle,
         actor::{Leaver, RoomCommand, SeatEntry},
         core::Ended,
         entry::{
@@ -38,7 +39,6 @@ use crate::{
             session::LocalSession,
             token::SessionToken,
         },
-        shared::seated::{Joining, Occupied},
     },
     util::task::spawn_detached,
 };
@@ -66,10 +66,6 @@ struct Round {
     began: Instant,
     /// A seat in a room that ended before admitting the player. The next attempt requests the same seat.
     left_behind: Option<(RoomId, SessionToken)>,
-    /// Keeps the player from joining twice at once.
-    _joining: Option<Joining>,
-    /// Whether the player is joining the room that it is already in.
-    is_rejoin: bool,
 }
 
 impl DistributedRoomManager {
@@ -146,17 +142,8 @@ impl DistributedRoomManager {
     }
 
     /// Frees a seat that a join has held in a room of another server, unless its player has joined.
-    pub(crate) async fn free_seat_held_elsewhere(&self, room_id: &RoomId, seat_id: crate::model::SeatId) {
+    pub(crate) async fn free_seat_held_elsewhere(&self, room_id: &RoomId, seat_id: SeatId) {
         self.parts.joins.seats.free_seat_held_elsewhere(room_id, seat_id).await;
-    }
-
-    /// Whether the join is for a side seat, which a player holds in addition to its other seats.
-    pub(crate) async fn gives_side_seat(
-        &self,
-        room_id: Option<&RoomId>,
-        room_type: Option<&RoomType>,
-    ) -> Result<bool, JoinError> {
-        self.parts.joins.gives_side_seat(room_id, room_type).await
     }
 }
 
@@ -180,11 +167,22 @@ impl Joins {
         let mut policy = Policy::new(request.kind());
         let mut round = None;
         let began = Instant::now();
+        if let Goal::Join(join) = &mut request.goal
+            && !join.avoided.is_empty()
+            && let Some(other) = Box::pin(self.other_room(join, &mut policy)).await.transpose()?
+        {
+            request.aim_at(other, None);
+        }
         loop {
             let setback = match self.attempt(&mut request, &mut round, gateway).await {
                 Ok(entered) => return Ok(entered),
                 Err(setback) => setback,
             };
+            if let (Setback::Failed(JoinError::NotFound(_)), Goal::Join(join)) = (&setback, &mut request.goal)
+                && join.give_up_return()
+            {
+                continue;
+            }
             if let Setback::Moved(redirect) | Setback::NotReached(redirect) = &setback {
                 request.aim_at(redirect.room_id.clone(), redirect.reservation);
             }
@@ -202,7 +200,7 @@ impl Joins {
             let error = match (next, &mut request.goal) {
                 (Next::Repeat | Next::Follow, _) => continue,
                 (Next::OtherRoom(error), Goal::Join(join)) => {
-                    let other = self.other_room(join, &mut policy).await.ok_or(error)?;
+                    let other = self.other_room(join, &mut policy).await.and_then(Result::ok).ok_or(error)?;
                     request.aim_at(other, None);
                     continue;
                 }
@@ -264,7 +262,19 @@ impl Joins {
             Box::pin(self.handovers.wait_for_verdict(self.local.adapter.as_ref(), &redirect.room_id)).await;
             return Err(Setback::Moved(redirect.into()));
         }
-        gateway.relay(&mut request.goal, redirect).await
+        if redirect.reservation.is_some() || !request.is_join_call() {
+            return gateway.relay(&mut request.goal, redirect).await;
+        }
+        // Only its owner knows whether a closed room has a seat for the player, and the room may have moved meanwhile.
+        let (room_id, asked) = (redirect.room_id.clone(), redirect.server_id.clone());
+        let attempt = gateway.relay(&mut request.goal, redirect).await;
+        if matches!(attempt, Err(Setback::Failed(JoinError::NotFound(_))))
+            && let Ok(Some(room)) = self.local.adapter.room(&room_id, Consistency::Linearizable).await
+            && room.server_id != asked
+        {
+            return Err(Setback::Moved(Redirect::to(&room, None).into()));
+        }
+        attempt
     }
 
     /// Makes one join attempt on this server. If the room ends during the attempt, stores the [`Round`] in `kept` for
@@ -278,6 +288,9 @@ impl Joins {
         round.began = began.take().unwrap_or(round.began);
         let attempt = match goal {
             Goal::Join(join) if join.request.watches => self.try_watch(join, player, &round.server).await,
+            Goal::Join(join) if join.request.reservation == Some(SeatId::OWN) => {
+                Box::pin(self.try_return(join, player, &round.server)).await
+            }
             Goal::Join(join) => self.try_join(join, player, &mut round).await,
             Goal::Reconnect { token, unreachable } => {
                 self.try_reconnect(token, unreachable.as_deref(), player, &round).await
@@ -332,42 +345,11 @@ impl Joins {
     }
 
     async fn begin_round(&self, goal: &mut Goal) -> Result<Round, JoinError> {
-        let round = |server, joining, is_rejoin| Round {
-            server,
-            began: Instant::now(),
-            left_behind: None,
-            _joining: joining,
-            is_rejoin,
+        let server = match goal {
+            Goal::Join(_) => self.local.require_accepting().await?,
+            Goal::Reconnect { .. } => self.local.require_serving().await?,
         };
-        let Goal::Join(join) = goal else { return Ok(round(self.local.require_serving().await?, None, false)) };
-        let server = self.local.require_accepting().await?;
-        let player_id = &join.request.player_id;
-        let named = join.request.target.room_id();
-        let excludes_others = match join.is_side_seat.take() {
-            _ if join.request.watches => false,
-            Some(is_side_seat) => !is_side_seat,
-            None => !self.gives_side_seat(named, join.request.target.room_type()).await?,
-        };
-        if !excludes_others {
-            return Ok(round(server, None, false));
-        }
-        match self.local.shared.sessions.begin(player_id) {
-            Ok(joining) => Ok(round(server, Some(joining), false)),
-            Err(Occupied::Joining) => {
-                Err(JoinError::Unavailable(format!("player {player_id} is just joining: try again")))
-            }
-            Err(Occupied::InRoom(room_id)) if join.may_rejoin && named == Some(&room_id) => {
-                Ok(round(server, None, true))
-            }
-            Err(Occupied::InRoom(_)) => {
-                if let Some(room) = named.and_then(|id| self.hosting.table.room(id))
-                    && let Some(seat_id) = join.request.reservation
-                {
-                    self.seats.free_held_seat(&room, seat_id).await;
-                }
-                Err(in_a_room(player_id))
-            }
-        }
+        Ok(Round { server, began: Instant::now(), left_behind: None })
     }
 
     /// Frees the seats that the player does not need any more.
@@ -375,32 +357,9 @@ impl Joins {
         if let Some((room_id, token)) = &round.left_behind {
             self.seats.give_back(room_id.clone(), token.seat_id());
         }
-        if round.is_rejoin || was_refused {
+        if was_refused {
             self.local.shared.seat_releases.flush().await;
         }
-    }
-
-    async fn gives_side_seat(&self, room_id: Option<&RoomId>, room_type: Option<&RoomType>) -> Result<bool, JoinError> {
-        let types = &self.local.types;
-        let is_single_or_named = match room_id {
-            Some(room_id) => room_id.type_and_key().is_some() || types.defines_single(room_id),
-            None => room_type.is_some_and(|room_type| types.defines_single(&room_type.as_room_id())),
-        };
-        // Players do not choose where such a room runs, so its seat must not depend on that.
-        if is_single_or_named {
-            return Ok(true);
-        }
-        let sessions = &self.local.shared.sessions;
-        let room_type = match room_id {
-            _ if !sessions.has_side_types() => None,
-            None => room_type.cloned(),
-            Some(room_id) if let Some(room) = self.hosting.table.room(room_id) => Some(room.room_type().clone()),
-            Some(room_id) => {
-                let record = self.local.adapter.room(room_id, Consistency::Linearizable).await;
-                record.map_err(refusal)?.map(|record| record.room_type)
-            }
-        };
-        Ok(room_type.is_some_and(|room_type| sessions.is_side_type(&room_type.defined())))
     }
 
     async fn state_of(&self, room_id: Option<&RoomId>) -> Option<RoomState> {
@@ -410,10 +369,4 @@ impl Joins {
 
 fn room_ended(problem: &str) -> Attempt {
     Err(Setback::RoomEnded(JoinError::Unavailable(problem.to_owned())))
-}
-
-fn in_a_room(player_id: &PlayerId) -> JoinError {
-    JoinError::Invalid(format!(
-        "player {player_id} is in a room already: leave it first, or reconnect with the session token"
-    ))
 }

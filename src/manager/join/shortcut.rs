@@ -69,8 +69,6 @@ impl Joins {
         if !self.is_worth_a_guess() {
             return None;
         }
-        // Skip the shortcut if the player is in a local room or is joining one. The normal path refuses the join.
-        let _joining = self.local.shared.sessions.begin(player_id).ok()?;
         let own = self.local.require_accepting().await.ok()?.server_id;
         let servers = self.local.adapter.servers(Consistency::Local).await.ok()?;
         if servers.iter().map(|server| u64::from(server.room_count)).sum::<u64>() > ROOMS_MAX {
@@ -84,9 +82,11 @@ impl Joins {
         if !self.local.adapter.rooms(&open(Some(own)), Consistency::Local).await.ok()?.is_empty() {
             return None;
         }
-        let rooms = self.local.adapter.rooms(&open(None), Consistency::Local).await.ok()?;
+        let mut rooms = self.local.adapter.rooms(&open(None), Consistency::Local).await.ok()?;
         let is_online = |owner| servers.iter().any(|server| server.server_id == owner);
-        let room = rooms.into_iter().find(|room| room.server_id.clone().is_some_and(is_online))?;
+        rooms.retain(|room| room.server_id.clone().is_some_and(is_online));
+        self.local.adapter.skip_deserted(&mut rooms).await;
+        let room = rooms.into_iter().next()?;
         let routing = RoutingRequest {
             room_type: Some(room_type.clone()),
             preferences: preferences.clone(),

@@ -75,8 +75,9 @@ impl Placement {
         let mut rooms = self.local.adapter.rooms(&query, Consistency::Local).await.map_err(refusal)?;
         let fits = |room: &RoomRegistration| free_seats(room) >= request.players.len().max(1);
         rooms.retain(|room| room.server_id.is_some() && fits(room) && is_wanted(room));
-        let own = rooms.iter().position(|room| room.server_id.as_ref() == Some(&self.local.options.server_id));
-        Ok((!rooms.is_empty()).then(|| rooms.swap_remove(own.unwrap_or(0))))
+        rooms.sort_by_key(|room| room.server_id.as_ref() != Some(&self.local.options.server_id));
+        self.local.adapter.skip_deserted(&mut rooms).await;
+        Ok(rooms.into_iter().next())
     }
 
     /// Returns the open rooms on the servers that are nearest to a player: local ones first, then the oldest. Returns
@@ -100,6 +101,7 @@ impl Placement {
             rooms.extend(answer.map_err(refusal)?);
         }
         rooms.sort_by_key(|room| (room.server_id.as_ref() != Some(&self.local.options.server_id), room.created_at));
+        self.local.adapter.skip_deserted(&mut rooms).await;
         Ok(Some(rooms.into_iter().map(|room| room.room_id).collect()))
     }
 

@@ -12,6 +12,7 @@ use std::{
 
 use futures_util::FutureExt;
 use parking_lot::Mutex;
+use serde_json::json;
 use tokio::{
     sync::{Notify, watch},
     time::{Instant, sleep, timeout},
@@ -29,9 +30,9 @@ use super::{
     wire::{HEARTBEAT, PlayerTicket, TicketId},
 };
 use crate::{
-    model::{PlayerId, RoomId},
-    protocol::ErrorCode,
-    room::{Connection, ConnectionId},
+    model::{PlayerId, RoomId, SeatId},
+    protocol::{ErrorCode, message},
+    room::{Connection, ConnectionId, JoinError, Outgoing},
     util::log_limit::log_limited,
 };
 
@@ -101,6 +102,16 @@ impl QueueClient {
     /// Whether a new ticket would get to the queue's owner, and this server would let its player join the match.
     pub(crate) async fn takes_tickets(&self) -> bool {
         self.queue.manager.accepts_players().await && !self.is_cut_from_owner().await
+    }
+
+    /// Returns the `$match` that leads a player back to its seat in a match of this queue.
+    pub(crate) async fn own_match(&self, player_id: &PlayerId) -> Result<Option<Outgoing>, JoinError> {
+        let DefinedQueue { manager, match_type, name, .. } = &*self.queue;
+        let seat = manager.own_match(player_id, match_type, name).await?;
+        Ok(seat.map(|(room_id, seat_id)| {
+            let found = json!({ "roomId": room_id, "reservation": SeatId::OWN, "team": seat_id.team() });
+            Outgoing::message(message::MATCH, found)
+        }))
     }
 
     /// Runs the game's check callback on a player, and restores the waiting time from the `resume` token.

@@ -101,8 +101,9 @@ impl Watched {
         let players = self.room.players();
         let seat = |player: &Player| player.team().map(|_| (player.id().clone(), player.seat_id()));
         let seats: Vec<_> = players.iter().filter_map(seat).collect();
-        // Do not backfill a match while none of its players is in the room.
-        let is_open = !seats.is_empty() && !self.room.is_locked() && !is_admitting;
+        // Do not backfill a match while none of its players is there.
+        let is_open =
+            !seats.is_empty() && players.iter().any(Player::connected) && !self.room.is_locked() && !is_admitting;
         let max_players = usize::try_from(self.room.max_players()).unwrap_or(usize::MAX);
         let free_seats = if is_open { max_players.saturating_sub(players.len()) } else { 0 };
         let core = self.room.core();

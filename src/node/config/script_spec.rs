@@ -27,7 +27,6 @@ pub(crate) struct ScriptSpec {
     pub(super) release: u64,
     pub(crate) has_steps: bool,
     pub(crate) shown_timers: Vec<String>,
-    pub(crate) is_beside_other_seats: bool,
     pub(crate) decimals: Option<u8>,
     pub(crate) max_input_bytes: Option<usize>,
     /// The type of the players' named rooms.
@@ -53,7 +52,6 @@ impl ScriptSpec {
             release: modified.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
             has_steps: false,
             shown_timers: Vec::new(),
-            is_beside_other_seats: false,
             decimals: None,
             max_input_bytes: None,
             profile: None,

@@ -82,6 +82,7 @@ fn is_routine(registry: &Registry, operation: &Operation) -> bool {
         | Operation::Internal(
             InternalOperation::RegisterUnusedRoom(..)
             | InternalOperation::SetRoomUsed(_)
+            | InternalOperation::ReplaceToken(_)
             | InternalOperation::AddCalls(_)
             | InternalOperation::ClaimCalls(..)
             | InternalOperation::ClaimCallsFor(..)

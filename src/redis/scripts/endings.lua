@@ -1,5 +1,5 @@
--- Deletes and stores records of one room's endings. `attachment` has their bytes, one after the other. See
--- `registry/endings.rs`.
+-- Deletes and stores records that expire: one room's endings (`registry/endings.rs`), or one player's notes
+-- (`player_seats.rs`). `attachment` has their bytes, one after the other.
 for _, name in ipairs(call.dropped) do
   redis.call('DEL', base .. name)
   redis.call('ZREM', EXPIRIES, name)

@@ -44,6 +44,7 @@ const LIMITS: &[(&str, u64)] = &[
     ("GIVEN_UP_PAUSE_MAX_MS", *registry::GIVEN_UP_PAUSES_MS.end()),
     ("GIVEN_UP_PAUSE_MIN_MS", *registry::GIVEN_UP_PAUSES_MS.start()),
     ("INDEXED_MAX", registry::INDEXED_MAX as u64),
+    ("KEPT_MS", model::KEPT_MS),
     ("KEY_KEPT_MS", registry::KEY_KEPT_MS),
     ("MOVE_GRACE_MS", registry::MOVE_GRACE_MS),
     ("NUMBER_LENGTH_MIN", *NUMBER_LENGTH.start() as u64),

@@ -68,9 +68,22 @@ local function space_index(room)
   return room.owner and has_space(room) and (room.locked == '1' and 'locked_space' or 'space') or nil
 end
 
--- Whether a room that has an owner takes players.
+-- Whether all seats are kept for absent players. A server of 0.2.0 does not lower `kept`, so that is only a hint.
+local function is_deserted(room)
+  if not room.kept or room.seats == '0' or tonumber(room.kept) < tonumber(room.seats) then
+    return false
+  end
+  for _, packed in ipairs(redis.call('HVALS', base .. 'seats:' .. room.id)) do
+    if tonumber(string.match(packed, '^a|(%d+)') or '0') < KEPT_MS then
+      return false
+    end
+  end
+  return true
+end
+
+-- Whether a room that has an owner is offered to players.
 local function is_open(room)
-  local copy = room.locked ~= '1' and has_space(room) and server_status(room.owner)
+  local copy = room.locked ~= '1' and has_space(room) and not is_deserted(room) and server_status(room.owner)
   return copy and copy.status == 'online' and copy.epoch == room.reg
 end
 

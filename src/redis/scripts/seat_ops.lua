@@ -20,16 +20,29 @@ local function confirm()
   return grant(room, call.seat, seat, false)
 end
 
+-- Replies with the seat as it was.
+local function replace_token()
+  cache_rooms()
+  local room = owned_room(call.room, call.epoch)
+  local seat = read_seat(room.id, call.seat)
+  if not seat or seat.state == 'h' then
+    reject('SeatUnknown', quote(call.room))
+  end
+  change_seat(room, call.seat, seat, 'j', '0', call.token)
+  return grant(room, call.seat, seat, false)
+end
+
 -- Rooms by id, with only the fields that a release needs. A missing field is false.
 local seatings = {}
 
 local function read_seating(room_id)
   local values = redis.call(
-    'HMGET', room_key(room_id), 'owner', 'reg', 'number', 'seats', 'players', 'max', 'locked', 'standing', 'meta', 'shrinks_to'
+    'HMGET', room_key(room_id), 'owner', 'reg', 'number', 'seats', 'players', 'max', 'locked', 'standing', 'meta', 'shrinks_to',
+    'kept'
   )
   seatings[room_id] = {
     id = room_id, owner = values[1], reg = values[2], number = values[3], seats = values[4], players = values[5],
-    max = values[6], locked = values[7], standing = values[8], meta = values[9], shrinks_to = values[10],
+    max = values[6], locked = values[7], standing = values[8], meta = values[9], shrinks_to = values[10], kept = values[11],
   }
   return seatings[room_id]
 end

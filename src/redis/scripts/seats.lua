@@ -57,7 +57,7 @@ local function index_seat(room, seat_id, old, new)
   elseif is_held_of_origin(new) and not is_held_of_origin(old) then
     redis.call('ZADD', base .. 'held', '0', held_member(room, seat_id, new))
   end
-  -- Each change adds it again, since a server of 0.1.11 may have given the seat.
+  -- Each change adds it again, since old data lacks it.
   if new and new.state ~= 'h' then
     redis.call('ZADD', base .. 'seated', '0', redis.sha1hex(new.player) .. seat_id .. room.id)
   elseif old and old.state ~= 'h' then
@@ -70,6 +70,11 @@ local function index_seat(room, seat_id, old, new)
   end
 end
 
+-- See `Seat::is_kept`.
+local function is_kept(seat)
+  return seat and seat.state == 'a' and tonumber(seat.deadline) >= KEPT_MS
+end
+
 -- Replaces the stored seat `old` by `new`. Either may be nil.
 local function put_seat(room, seat_id, old, new)
   local more_seats = (new and 1 or 0) - (old and 1 or 0)
@@ -80,7 +85,11 @@ local function put_seat(room, seat_id, old, new)
     redis.call('HDEL', base .. 'seats:' .. room.id, seat_id)
   end
   index_seat(room, seat_id, old, new)
-  if more_seats ~= 0 or more_players ~= 0 then
+  local more_kept = (is_kept(new) and 1 or 0) - (is_kept(old) and 1 or 0)
+  if more_kept ~= 0 then
+    room.kept = text(redis.call('HINCRBY', room_key(room.id), 'kept', more_kept))
+  end
+  if more_seats ~= 0 or more_players ~= 0 or more_kept ~= 0 then
     count_seats(room, more_seats, more_players)
   end
 end
@@ -143,9 +152,10 @@ local function settle_seats(room, at_least_ms)
   local grace = math.max(tonumber(room.grace), at_least_ms)
   for _, entry in ipairs(seats_of(room)) do
     local seat = entry.seat
-    if seat.state == 'j' and grace == 0 then
+    local needs_deadline = seat.state == 'j' or is_kept(seat)
+    if needs_deadline and grace == 0 then
       free_seat(room, entry.id, seat)
-    elseif seat.state == 'j' then
+    elseif needs_deadline then
       change_seat(room, entry.id, seat, 'a', text(now + grace))
     end
   end

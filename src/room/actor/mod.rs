@@ -79,7 +79,7 @@ pub(crate) use ownership::{
     move_in::{leave_to_others, park_failed},
     start::Start,
 };
-use players::rollback::Rollback;
+use players::{desertion::Desertion, rollback::Rollback};
 use storage::{copying::Copying, record::Record};
 
 use super::{
@@ -166,10 +166,11 @@ pub(crate) struct RoomActor {
 /// The seats of players that are not connected.
 #[derive(Default)]
 struct AbsentPlayers {
-    /// Each seat's grace period. In the registry these seats stay joined, since a deadline there cannot be extended.
+    /// Each seat's grace period. In the registry these seats have no deadline, since one there cannot be extended.
     away: BTreeMap<SeatId, Countdown>,
     /// Seats of reconnecting players, while the registry verifies their session tokens.
     returning: BTreeSet<SeatId>,
+    desertion: Desertion,
     /// Pending rollback notifications; `Some` if the restored state may be older than the state that players last saw.
     rollback: Option<Rollback>,
     /// Whether the room has been repaired or restored from a backup, and has had no connected player since.
@@ -224,6 +225,7 @@ impl Item {
             Self::Command(command) => !matches!(
                 command,
                 RoomCommand::Reconnect(_)
+                    | RoomCommand::Return(_)
                     | RoomCommand::Settle { .. }
                     | RoomCommand::Save { .. }
                     | RoomCommand::SaveAndPause { .. }
@@ -235,7 +237,7 @@ impl Item {
     fn activity(&self, hooks_before: u64) -> Activity {
         match self {
             // Not the timer of snapshots: in a quiet room it alone shows the changes of a Rust view of shared data.
-            Self::Timer(Timer::Copy | Timer::Flush | Timer::Acknowledge | Timer::EarlySnapshot)
+            Self::Timer(Timer::Copy | Timer::Flush | Timer::Acknowledge | Timer::EarlySnapshot | Timer::Deserted)
             | Self::Effect(Effect::Copy)
             | Self::Done(Done::Written(..) | Done::Updated { .. }) => Activity::Housekeeping { hooks_before },
             _ => Activity::Play,
@@ -374,6 +376,7 @@ impl RoomActor {
     async fn next(&mut self, stopped: Pin<&mut impl Future<Output = Stop>>) -> Item {
         self.empty.plan(self.core().player_count() > 0, Instant::now);
         self.timers.grace = self.absent.grace_periods().map(|(_, grace)| grace.earliest_end()).min();
+        self.plan_desertion();
         let may_go_on = !self.context.saves.must_pause(Instant::now, || self.gate.held_bytes());
         if self.context.timers.take_change() {
             self.plan_game_timer();
@@ -464,6 +467,7 @@ impl RoomActor {
                     | Timer::Game
                     | Timer::Sleep
                     | Timer::Unused
+                    | Timer::Deserted
             ) | Item::Done(Done::Written(..))
         );
         if !runs_no_hook {
@@ -504,6 +508,7 @@ impl RoomActor {
             Item::Timer(Timer::Unused) => Box::pin(self.remove_if_unused()).await,
             Item::Timer(Timer::Copy) => self.copy().await,
             Item::Timer(Timer::Grace) => Box::pin(self.remove_expired()).await,
+            Item::Timer(Timer::Deserted) => Box::pin(self.mark_deserted()).await,
             Item::Timer(Timer::Acknowledge) => {
                 self.timers.acknowledge = None;
                 self.gate.inputs.is_overdue = true;
@@ -561,7 +566,8 @@ impl RoomActor {
         match command {
             RoomCommand::Join(join) => Box::pin(self.admit(*join, Way::Join)).await,
             RoomCommand::Watch(join) => Box::pin(self.admit(*join, Way::Watch)).await,
-            RoomCommand::Reconnect(back) => self.ask_reconnect(*back),
+            RoomCommand::Return(join) => Box::pin(self.return_to_seat(*join)).await,
+            RoomCommand::Reconnect(back) => self.ask_reconnect(*back, false),
             RoomCommand::Disconnected { player_id, connection } => {
                 Box::pin(self.disconnected(&player_id, connection)).await;
             }

@@ -42,12 +42,8 @@ pub(crate) enum Goal {
 pub(crate) struct Join {
     /// Holds the target and reservation for the next attempt.
     pub(crate) request: JoinRequest,
-    /// Whether the player may join the room that it is already in. The player then gets a new seat, or resumes its
-    /// session if the room is full or locked.
-    pub(crate) may_rejoin: bool,
-    /// Whether the join is for a side seat; `None` if the gateway has not checked. Reset when the join is directed to
-    /// another room.
-    pub(crate) is_side_seat: Option<bool>,
+    /// The player's own rooms, if it asks for another one.
+    pub(crate) avoided: Vec<RoomId>,
     /// Whether a seat may already be held for this player id, because the client followed a redirect but dropped the
     /// reservation.
     pub(crate) may_have_held_seat: bool,
@@ -114,8 +110,7 @@ impl Join {
         let names_room = request.target.room_id().is_some();
         Ok(Self {
             request,
-            may_rejoin: false,
-            is_side_seat: None,
+            avoided: Vec::new(),
             may_have_held_seat: false,
             held_seats: None,
             budget: RoomBudget::Unlimited,
@@ -123,6 +118,27 @@ impl Join {
             options_order: KeyOrder::Unknown,
             names_room,
         })
+    }
+
+    /// Aims a join by type at the newest of the player's own rooms, or away from all of them.
+    pub(crate) fn set_own_rooms(&mut self, mut rooms: Vec<RoomId>, returns: bool) {
+        if !returns {
+            self.avoided = rooms;
+        } else if let Some(room_id) = rooms.pop() {
+            self.request.target = JoinTarget::Room(room_id);
+            self.request.reservation = Some(SeatId::OWN);
+        }
+    }
+
+    /// Goes on as a newcomer's join after the player's seat has turned out to be gone. Returns whether it does.
+    pub(crate) fn give_up_return(&mut self) -> bool {
+        let Some(wanted) = self.wanted.clone().filter(|_| self.request.reservation == Some(SeatId::OWN)) else {
+            return false;
+        };
+        self.request.target = wanted.into_inner();
+        self.request.reservation = None;
+        self.names_room = false;
+        true
     }
 }
 
@@ -195,7 +211,6 @@ impl EntryRequest {
         if let Goal::Join(join) = &mut self.goal {
             join.request.target = JoinTarget::Room(room_id);
             join.request.reservation = reservation;
-            join.is_side_seat = None;
         }
     }
 

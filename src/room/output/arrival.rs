@@ -8,6 +8,7 @@ use serde_json::Value;
 use crate::util::key_order::{KeyOrder, Ordered};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Arrival {
     /// Whether it numbers its sends, and counts the messages that have no id.
     pub(crate) counts: bool,
@@ -20,6 +21,9 @@ pub(crate) struct Arrival {
     /// Whether its gateway asks for it, perhaps on a line that the client has given up.
     #[serde(skip)]
     pub(crate) is_automatic: bool,
+    /// Whether its call has led to a seat that its player had before.
+    #[serde(skip)]
+    pub(crate) has_returned: bool,
 }
 
 impl Arrival {

@@ -32,11 +32,6 @@ pub(crate) enum PeerMessage {
     Attempted { ticket: u64, result: Attempted },
     #[serde(rename = "roomraft:kick", rename_all = "camelCase")]
     Kick { player_id: PlayerId, reason: String },
-    /// Asks all servers to free a player's seat. Only one that has done so [confirms](Self::Left).
-    #[serde(rename = "roomraft:leave")]
-    Leave(LeaveRequest),
-    #[serde(rename = "roomraft:left")]
-    Left(LeaveRequest),
     #[serde(rename = "roomraft:export")]
     Export { to: ServerId, transfer: u64, message: ExportStep },
     /// The sender is about to take the majority away. It repeats this until each server has [saved](Self::Saved).
@@ -92,13 +87,6 @@ pub(crate) enum Attempted {
     },
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct LeaveRequest {
-    pub(crate) player_id: PlayerId,
-    pub(crate) request: u32,
-}
-
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum ExportStep {
@@ -123,7 +111,6 @@ pub(crate) struct HealthReport {
 pub(crate) enum Subject {
     Ticket(u64),
     ServiceCall(String),
-    Leave(LeaveRequest),
     Export(u64),
 }
 
@@ -159,7 +146,6 @@ impl PeerMessage {
             Self::Answer(answer) => Some(Subject::Ticket(answer.address.ticket)),
             Self::ServiceAnswer { id, .. } => Some(Subject::ServiceCall(id.clone())),
             Self::Attempted { ticket, .. } => Some(Subject::Ticket(*ticket)),
-            Self::Left(request) => Some(Subject::Leave(request.clone())),
             Self::Export { message: ExportStep::Request(_), .. } => None,
             Self::Export { transfer, .. } => Some(Subject::Export(*transfer)),
             _ => None,
@@ -180,8 +166,6 @@ mod tests {
             ("answer", json!({ "address": address, "outcome": { "Ok": "1" }, "wantsReceipt": true })),
             ("service-answer", json!({ "id": "c", "outcome": { "Ok": "1" } })),
             ("kick", json!({ "playerId": "ann", "reason": "rude" })),
-            ("leave", json!({ "playerId": "ann", "request": 5 })),
-            ("left", json!({ "playerId": "ann", "request": 5 })),
             ("export", json!({ "to": "s2", "transfer": 9, "message": { "request": room } })),
             ("export", json!({ "to": "s2", "transfer": 9, "message": "received" })),
             ("health", json!({ "findings": [], "valid_ms": 10 })),

@@ -7,8 +7,8 @@ use std::{collections::HashMap, fmt, sync::Arc};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
+pub(crate) use self::message::ExportStep;
 pub(crate) use self::message::{Attempted, HealthReport, PeerMessage, RemoteAttempt, StartQuestion, Subject};
-pub(crate) use self::message::{ExportStep, LeaveRequest};
 use super::requests::{RemoteAnswer, ReturnAddress, limit_answer};
 use crate::{
     adapter::{AdapterResult, Backend},

@@ -81,7 +81,7 @@ async fn rooms_of_an_exclusive_queue_cannot_be_joined_directly() {
     for input in [
         json!({ "roomType": ARENA }),
         json!({ "roomType": ARENA, "private": true }),
-        json!({ "roomId": "arena-0", "reservation": "0".repeat(32) }),
+        json!({ "roomId": "arena-0", "reservation": "1".repeat(32) }),
         json!({ "roomId": place.room_id }),
     ] {
         for server in &fixture.servers {

@@ -143,6 +143,9 @@ async fn tickets_and_matches_survive_a_drain(adapters: Adapters) {
     let mut second = fixture.guest(server, party).await;
     let _opponent = fixture.guest(server, json!({ "attributes": { "map": "ice" } })).await;
     assert_eq!(first.matched().await["roomId"], second.matched().await["roomId"]);
+    // A match is filled only while one of its players is there.
+    let mut ada = Player::connect(&address(&fixture.servers[server])).await.expect("connected");
+    ada.call("ReconnectRoom", json!({ "sessionToken": place.session_token })).await.expect("her seat");
     assert_eq!(fixture.guest(server, json!({})).await.matched().await["roomId"], place.room_id);
 }
 

@@ -1,19 +1,24 @@
 //! Seat test cases that run on every backend, for direct, relayed and redirected players.
 
+use std::time::Duration;
+
 use futures_util::{SinkExt, StreamExt, future::join_all};
 use roomraft::{
     adapter::Consistency,
-    room::{GroupRequest, JoinError},
+    room::{GroupRequest, JoinError, RoomHandle},
 };
 use serde_json::json;
 use test_support::{
     player::CallError,
     wait::{DEADLINE, until},
 };
+use tokio::time::sleep;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::fixture::{Fixture, PICKY, Route};
 use crate::cluster::{DUEL, RELAY};
+
+const REPLACED: &str = "another connection has taken this seat";
 
 pub(super) async fn leaving_or_switching_rooms_frees_the_seat_before_the_response(fixture: &Fixture, route: Route) {
     let (room, mut ada, _ben) = fixture.room_of_two(DUEL, route).await;
@@ -34,25 +39,106 @@ pub(super) async fn a_friend_gets_the_seat_of_a_kicked_player(fixture: &Fixture,
 }
 
 pub(super) async fn rejoining_the_same_room_takes_no_extra_seat(fixture: &Fixture, route: Route) {
-    for (room_type, is_full) in [(DUEL, true), (RELAY, false)] {
+    for room_type in [DUEL, RELAY] {
         let (room, mut ada, _ben) = fixture.room_of_two(room_type, route).await;
         let token = ada.token.clone();
         ada.join(&room).await.expect("a seat");
-        assert_eq!(ada.token == token, is_full, "only a full room resumes the session");
+        assert_ne!(ada.token, token);
         assert_eq!(ada.assert_plays().await, 2);
         assert_eq!(fixture.seats_taken(&room).await, 2);
     }
 }
 
+pub(super) async fn call_by_type_returns_to_the_seat_or_avoids_its_room(fixture: &Fixture, route: Route) {
+    let mut phone = fixture.stranger(Route::Direct).await;
+    let table = phone.name.clone();
+    phone.join_table(&table, true).await;
+    let mut second_seat = fixture.login(&table, route).await;
+    second_seat.join_table(&table, false).await;
+    assert_ne!(second_seat.room_id, phone.room_id);
+    second_seat.leave().await;
+
+    let room_id = phone.room_id.as_str().expect("an id").parse().expect("a valid id");
+    let room = [&fixture.owner, &fixture.other].iter().find_map(|server| server.manager().room(&room_id));
+    lock(fixture, &room.expect("it runs")).await;
+    let mut laptop = fixture.login(&table, route).await;
+    laptop.join_table("another table", true).await;
+    assert_ne!(laptop.room_id, phone.room_id);
+    laptop.join_table(&table, true).await;
+    assert_eq!(laptop.room_id, phone.room_id);
+}
+
+pub(super) async fn former_token_is_told_that_it_was_replaced(fixture: &Fixture, route: Route) {
+    let (room, phone, _ben) = fixture.room_of_two(DUEL, route).await;
+    phone.player.cut();
+    let mut laptop = fixture.login(&phone.name, route).await;
+    laptop.join(&room).await.expect("its seat");
+    let mut woken = fixture.login(&phone.name, route).await;
+    woken.resume(phone.token).await.expect("an ending");
+    assert_eq!(woken.player.heard("$left").await.expect("it is told")["reason"], REPLACED);
+    laptop.assert_plays().await;
+    laptop.resume(laptop.token.clone()).await.expect("its seat");
+    laptop.assert_plays().await;
+}
+
+pub(super) async fn join_elsewhere_ends_no_seat(fixture: &Fixture, route: Route) {
+    let (first, mut phone, _ben) = fixture.room_of_two(DUEL, route).await;
+    let mut laptop = fixture.login(&phone.name, route).await;
+    laptop.join(&fixture.room(DUEL).await).await.expect("a second seat");
+    laptop.assert_plays().await;
+    laptop.leave().await;
+    phone.assert_plays().await;
+    assert_eq!(fixture.seats_taken(&first).await, 2);
+}
+
+pub(super) async fn cancelled_join_keeps_only_a_seat_that_the_player_had(fixture: &Fixture, route: Route) {
+    let (room, ada, mut ben) = fixture.room_of_two(DUEL, route).await;
+    let mut again = fixture.login(&ada.name, route).await;
+    again.join(&room).await.expect("its seat");
+    for (tab, taken) in [(&mut again, 2), (&mut ben, 1)] {
+        tab.player.call("LeaveRoom", json!({ "cancels": true })).await.expect("an answer");
+        assert_eq!(fixture.seats_taken(&room).await, taken);
+    }
+}
+
+pub(super) async fn strangers_skip_a_deserted_room(fixture: &Fixture) {
+    let mut ada = fixture.stranger(Route::Direct).await;
+    let table = ada.name.clone();
+    ada.join_table(&table, true).await;
+    ada.player.cut();
+    let meets_her = async |route| {
+        let mut stranger = fixture.stranger(route).await;
+        stranger.join_table(&table, true).await;
+        stranger.leave().await;
+        stranger.room_id == ada.room_id
+    };
+    until("the desertion", async || {
+        // Each visit starts the room's 3 s again.
+        sleep(Duration::from_secs(4)).await;
+        if meets_her(Route::Direct).await { Err("the room is offered") } else { Ok(()) }
+    })
+    .await;
+    assert!(!meets_her(Route::Relayed).await && !meets_her(Route::Redirected).await);
+    let mut back = fixture.login(&table, Route::Relayed).await;
+    back.join_table(&table, true).await;
+    let mut stranger = fixture.stranger(Route::Direct).await;
+    stranger.join_table(&table, true).await;
+    assert_eq!([back.room_id, stranger.room_id], [ada.room_id.clone(), ada.room_id]);
+}
+
+async fn lock(fixture: &Fixture, room: &RoomHandle) {
+    room.set_locked(true);
+    let adapter = fixture.other.manager().adapter();
+    let record = async || adapter.room(room.id(), Consistency::Linearizable).await.expect("the backend is there");
+    until("the lock", async || record().await.filter(|record| record.is_locked).ok_or("open")).await;
+}
+
 pub(super) async fn reloaded_page_rejoins_a_full_or_locked_room(fixture: &Fixture, route: Route) {
     for (room_type, is_locked) in [(DUEL, false), (RELAY, true)] {
         let (room, mut old, _ben) = fixture.room_of_two(room_type, route).await;
-        room.set_locked(is_locked);
-        until("the lock in the registry", async || {
-            let record = fixture.owner.manager().adapter().room(room.id(), Consistency::Linearizable).await;
-            record.ok().flatten().filter(|record| record.is_locked == is_locked).ok_or("not yet")
-        })
-        .await;
+        if is_locked {
+            lock(fixture, &room).await;
+        }
         let mut new = fixture.login(&old.name, route).await;
         new.join(&room).await.expect("its seat, while the old page is open");
         old.player.heard("$left").await.expect("it is told");
@@ -135,25 +221,25 @@ pub(super) async fn room_info_lists_the_players(fixture: &Fixture, route: Route)
     assert_eq!((&info["playerCount"], &info["players"]), (&json!(1), &json!([{ "id": ben.name }])));
 }
 
-pub(super) async fn leaving_frees_the_seat_of_a_broken_connection(fixture: &Fixture, route: Route) {
+pub(super) async fn only_a_connection_with_a_seat_is_rejected(fixture: &Fixture, route: Route) {
     let (room, broken, _ben) = fixture.room_of_two(RELAY, route).await;
     broken.player.cut();
     let mut ada = fixture.login(&broken.name, route).await;
-    assert_eq!(ada.join(&room).await.expect_err("it is in a room").code(), "INVALID_REQUEST");
-    assert_eq!(fixture.seats_taken(&room).await, 2, "the refused join holds no seat");
-    ada.leave().await;
-    assert_eq!(fixture.seats_taken(&room).await, 1);
-    ada.join(&room).await.expect("a seat");
+    ada.join(&room).await.expect("its seat");
+    let other = fixture.room(RELAY).await;
+    assert_eq!(ada.join(&other).await.expect_err("it is in a room").code(), "INVALID_REQUEST");
+    assert_eq!([fixture.seats_taken(&room).await, fixture.seats_taken(&other).await], [2, 0]);
 }
 
 pub(super) async fn refusal_reports_whether_the_room_is_full_or_locked_or_unknown(fixture: &Fixture, route: Route) {
     let (full, _ada, _ben) = fixture.room_of_two(DUEL, route).await;
     let (locked, _cy, _dee) = fixture.room_of_two(RELAY, route).await;
-    locked.set_locked(true);
-    let adapter = fixture.other.manager().adapter();
-    let record = async || adapter.room(locked.id(), Consistency::Linearizable).await.expect("the backend is there");
-    until("the lock", async || record().await.filter(|record| record.is_locked).ok_or("open")).await;
-    for (room_id, reason) in [(full.id().as_str(), "full"), (locked.id().as_str(), "locked"), ("gone", "unknown")] {
+    lock(fixture, &locked).await;
+    for (room_id, reason, words) in [
+        (full.id().as_str(), "full", "is full."),
+        (locked.id().as_str(), "locked", "has already started."),
+        ("gone", "unknown", "There is no room gone."),
+    ] {
         let mut socket = fixture.stranger(route).await.player.into_socket();
         let request = json!([0, 9, "JoinRoom", { "roomId": room_id, "reasons": true }]);
         socket.send(request.to_string().into()).await.expect("connected");
@@ -163,5 +249,6 @@ pub(super) async fn refusal_reports_whether_the_room_is_full_or_locked_or_unknow
             }
         };
         assert_eq!((&packet[2], &packet[4]), (&json!("NOT_FOUND"), &json!({ "reason": reason })), "{packet}");
+        assert!(packet[3].as_str().is_some_and(|text| text.ends_with(words)), "{packet}");
     }
 }

@@ -26,6 +26,18 @@ async fn reloaded_page_rejoins_full_room_after_migration() {
     assert_eq!(fixture.seats_taken(&room).await, 2);
 }
 
+#[tokio::test]
+async fn relayed_player_returns_to_a_full_room_while_it_moves() {
+    let fixture = Fixture::in_memory(DuplicateJoinPolicy::AutoLeave).await;
+    let (room, old, _ben) = fixture.room_of_two(DUEL, Route::Direct).await;
+    let mut new = fixture.login(&old.name, Route::Relayed).await;
+    let target = &fixture.other.manager().options().server_id;
+    let (moved, returned) = tokio::join!(fixture.owner.manager().migrate_room(room.id(), target), new.join(&room));
+    moved.expect("it moves");
+    returned.expect("its seat");
+    assert_eq!(fixture.seats_taken(&room).await, 2);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn join_and_reconnect_wait_for_a_failover() {
     let memory = MemoryAdapter::new(MemoryOptions {

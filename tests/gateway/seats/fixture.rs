@@ -12,7 +12,7 @@ use roomraft::{
 use serde_json::{Value, json};
 use test_support::player::{CallError, Player};
 
-use crate::cluster::{address, builder, built, relay};
+use crate::cluster::{RELAY, address, builder, built, relay};
 
 /// A three-seat room type that refuses its first 15 players.
 pub(super) const PICKY: &str = "picky";
@@ -113,6 +113,7 @@ pub(super) struct Tab {
     pub(super) player: Player,
     pub(super) name: String,
     pub(super) token: Value,
+    pub(super) room_id: Value,
     route: Route,
 }
 
@@ -120,11 +121,17 @@ impl Tab {
     async fn open(address: &str, name: &str, route: Route) -> Self {
         let mut player = Player::connect(address).await.expect("connected");
         player.call("Authenticate", json!({ "token": name })).await.expect("any name will do");
-        Self { player, name: name.to_owned(), token: Value::Null, route }
+        Self { player, name: name.to_owned(), token: Value::Null, room_id: Value::Null, route }
     }
 
     pub(super) async fn join(&mut self, room: &RoomHandle) -> Result<(), CallError> {
         self.enter("JoinRoom", json!({ "roomId": room.id() })).await
+    }
+
+    /// Joins a relay room with the attribute `table`.
+    pub(super) async fn join_table(&mut self, table: &str, returns: bool) {
+        let input = json!({ "roomType": RELAY, "metadata": { "table": table }, "returns": returns });
+        self.enter("JoinRoom", input).await.expect("a seat");
     }
 
     pub(super) async fn resume(&mut self, token: Value) -> Result<(), CallError> {
@@ -137,11 +144,12 @@ impl Tab {
         let mut response = self.player.call(request, input.clone()).await?;
         if let Some(address) = response["redirect"].as_str() {
             *self = Self::open(address, &self.name, self.route).await;
+            input["roomId"] = response["roomId"].take();
             input["reservation"] = response["reservation"].take();
             response = self.player.call(request, input).await?;
         }
         assert_eq!(response["playerId"], self.name, "{response}");
-        self.token = response["sessionToken"].take();
+        (self.token, self.room_id) = (response["sessionToken"].take(), response["roomId"].take());
         Ok(())
     }
 

@@ -37,6 +37,7 @@ macro_rules! cases {
                 }
                 running.push(fixture);
             )*
+            Box::pin(cases::strangers_skip_a_deserted_room(&running[0])).await;
         }
     };
 }
@@ -46,6 +47,10 @@ cases! {
         leaving_or_switching_rooms_frees_the_seat_before_the_response,
         a_friend_gets_the_seat_of_a_kicked_player,
         rejoining_the_same_room_takes_no_extra_seat,
+        call_by_type_returns_to_the_seat_or_avoids_its_room,
+        former_token_is_told_that_it_was_replaced,
+        join_elsewhere_ends_no_seat,
+        cancelled_join_keeps_only_a_seat_that_the_player_had,
         reloaded_page_rejoins_a_full_or_locked_room,
         refused_joins_free_their_seats_for_others,
         a_repeated_reservation_takes_no_more_seats,
@@ -54,7 +59,12 @@ cases! {
         room_info_lists_the_players,
         refusal_reports_whether_the_room_is_full_or_locked_or_unknown,
     ],
-    Reject: [leaving_frees_the_seat_of_a_broken_connection],
+    Reject: [only_a_connection_with_a_seat_is_rejected],
+}
+
+#[tokio::test]
+async fn strangers_skip_a_deserted_room() {
+    Box::pin(cases::strangers_skip_a_deserted_room(&Fixture::in_memory(DuplicateJoinPolicy::AutoLeave).await)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

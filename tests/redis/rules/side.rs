@@ -368,19 +368,23 @@ impl Side {
                 let outcome = self.handle_of(*server).reserve_seat(request).await;
                 self.describe(outcome, |side, grant| side.grant(&grant))
             }
-            Step::Confirm { room, stale, seat, stranger } => {
+            Step::Confirm { room, stale, seat, stranger, replaces } => {
                 let room = self.room(*room, *stale);
                 let seat_id = seat_id(Self::type_of(&room.room_id), *seat);
                 let confirmation = SeatConfirmation { room, seat_id, token: token(*stranger) };
-                let outcome = self.handles[1].confirm_seat(confirmation).await;
+                let outcome = if *replaces {
+                    internal_registry(&*self.handles[1]).unwrap().replace_token(confirmation).await
+                } else {
+                    self.handles[1].confirm_seat(confirmation).await
+                };
                 self.describe(outcome, |side, grant| side.grant(&grant))
             }
-            Step::Release { server, stale, room, seats, away } => {
+            Step::Release { server, stale, room, seats, away_ms } => {
                 let room_id = self.room(*room, false).room_id;
                 let release = |seat: &usize| SeatRelease {
                     room_id: room_id.clone(),
                     seat_id: seat_id(Self::type_of(&room_id), *seat),
-                    away_ms: if *away { 3000 } else { 0 },
+                    away_ms: *away_ms,
                 };
                 let releases = seats.iter().map(release).collect();
                 let outcome = self.handle_of(*server).release_seats(&self.server(*server, *stale), releases).await;

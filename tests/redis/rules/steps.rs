@@ -81,13 +81,15 @@ pub enum Step {
         stale: bool,
         seat: usize,
         stranger: bool,
+        /// Whether the seat gets this token.
+        replaces: bool,
     },
     Release {
         server: usize,
         stale: bool,
         room: usize,
         seats: Vec<usize>,
-        away: bool,
+        away_ms: u64,
     },
     Claim {
         server: usize,
@@ -267,11 +269,13 @@ fn of_seats() -> impl Strategy<Value = Step> {
             near,
         },
     );
-    let confirm = (room(), stale(), seat(), prop::bool::weighted(0.1))
-        .prop_map(|(room, stale, seat, stranger)| Step::Confirm { room, stale, seat, stranger });
-    let release = (server(), stale(), room(), prop::collection::vec(seat(), 1..4), any::<bool>())
-        .prop_map(|(server, stale, room, seats, away)| Step::Release { server, stale, room, seats, away });
-    prop_oneof![6 => join, 2 => confirm, 1 => release]
+    let confirm = (room(), stale(), seat(), prop::bool::weighted(0.2), prop::bool::weighted(0.3))
+        .prop_map(|(room, stale, seat, stranger, replaces)| Step::Confirm { room, stale, seat, stranger, replaces });
+    // The longest is that of a deserted room's seats.
+    let away_ms = prop::sample::select(vec![0, 3000, 1 << 51]);
+    let release = (server(), stale(), room(), prop::collection::vec(seat(), 1..4), away_ms)
+        .prop_map(|(server, stale, room, seats, away_ms)| Step::Release { server, stale, room, seats, away_ms });
+    prop_oneof![6 => join, 3 => confirm, 2 => release]
 }
 
 fn of_owners() -> impl Strategy<Value = Step> {

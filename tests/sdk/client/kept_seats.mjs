@@ -1,12 +1,14 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
-import { Network, onRequest } from "./network.mjs"
+import { Network, onRequest, Storage } from "./network.mjs"
 
 let loads = 0
 
 /** A browser tab at a server that gives each join a new player. */
 class Tab {
-  stored = new Map()
+  localStorage = new Storage()
+  /** The Web Locks of the pages that live. */
+  locks = new Set()
   /** The players whose seats the server has. */
   seated = new Set()
   roomId = "room"
@@ -14,32 +16,27 @@ class Tab {
   #listeners = []
 
   constructor() {
-    const sessionStorage = {
-      getItem: (key) => this.stored.get(key) ?? null,
-      setItem: (key, value) => this.stored.set(key, value),
-      removeItem: (key) => this.stored.delete(key),
-    }
+    const request = (name, hold) => (this.locks.add(name), hold())
+    const navigator = { locks: { request, query: async () => ({ held: Array.from(this.locks, (name) => ({ name })) }) } }
+    const globals = { sessionStorage: new Storage(), localStorage: this.localStorage, navigator }
     const addEventListener = (name, listener) => this.#listeners.push({ name, listener })
     this.server = { respond: onRequest((id, input, socket) => this.#respond(id, input, socket)) }
-    this.network = new Network({ a: this.server, b: this.server }, { sessionStorage, addEventListener })
+    this.network = new Network({ a: this.server, b: this.server }, { ...globals, addEventListener })
   }
 
-  /** Loads the page anew. */
-  async load(event = "pagehide", document = undefined) {
-    this.fire(event)
+  /** Loads the page anew: in the same tab, or in another after this one is `closed`, has `crashed` or stays `open`. */
+  async load(former = "reloaded") {
+    if (["reloaded", "closed"].includes(former)) this.fire("pagehide")
+    if (former !== "open") this.locks.clear()
+    if (former !== "reloaded") Object.defineProperty(globalThis, "sessionStorage", { value: new Storage() })
+    this.network.nextPage()
     this.#listeners = []
-    Object.defineProperty(globalThis, "document", { value: document, writable: true })
     this.module = await import(`../../../src/gateway/web/roomraft.js?load=${++loads}`)
     return this
   }
 
   fire(event) {
     for (const { name, listener } of this.#listeners) if (name === event) listener({})
-  }
-
-  setHidden(hidden) {
-    globalThis.document = { hidden }
-    this.fire("visibilitychange")
   }
 
   /** @param {(client: any) => Promise<any>} call */
@@ -91,13 +88,12 @@ test("a join by the room's id resumes a seat that another call has taken", async
   assert.equal(await tab.player((client) => client.join("room")), "p1")
 })
 
-test("two players of one page keep their own seats, and a duplicated tab finds none", async () => {
+test("two players of one page keep their own seats", async () => {
   const tab = new Tab()
   for (let load = 0; load < 2; load++) {
     await tab.load()
     const both = (client) => Promise.all([client.joinOrCreate("arena"), client.joinOrCreate("arena")])
     assert.deepEqual((await tab.enter(both)).map((room) => room.playerId), ["p1", "p2"])
-    assert.equal(tab.stored.size, 0)
   }
 })
 
@@ -188,11 +184,11 @@ test("a match is resumed with its team, unless the search is aborted", async () 
   await assert.rejects(tab.enter((client) => client.findMatch("duel", { signal: AbortSignal.abort() })), { name: "AbortError" })
 })
 
-test("without sessionStorage it warns once, and joins", async () => {
+test("without localStorage it warns once, and joins", async () => {
   const tab = await new Tab().load()
-  delete globalThis.sessionStorage
+  delete globalThis.localStorage
   assert.deepEqual([await tab.player(), await tab.player()], ["p1", "p2"])
-  assert.deepEqual(tab.network.warnings, ["roomraft: keepSeat needs a page with sessionStorage"])
+  assert.deepEqual(tab.network.warnings, ["roomraft: keepSeat needs a page with localStorage"])
 })
 
 test("a signal ends a join that resumes a seat, and not a room that has been joined", async () => {
@@ -205,7 +201,8 @@ test("a signal ends a join that resumes a seat, and not a room that has been joi
   const late = new AbortController()
   setTimeout(() => late.abort("back"))
   await assert.rejects(tab.enter((client) => client.joinOrCreate("arena", { signal: late.signal })), (reason) => reason === "back")
-  assert.deepEqual([tab.network.last.sent.at(-1)[2], tab.network.last.isClosed], ["LeaveRoom", true])
+  assert.deepEqual([...tab.network.last.sent.at(-1).slice(2), tab.network.last.isClosed], ["LeaveRoom", { cancels: true }, true])
+  assert.equal(await tab.player(), "p1")
 })
 
 test("a call that is aborted at once, as in StrictMode, leaves the seat for the next", async () => {
@@ -237,26 +234,25 @@ for (const [roomId, typed, player] of [
   })
 }
 
-for (const [next, wasDiscarded, player] of [["discarded", true, "p1"], ["duplicated", false, "p2"]]) {
-  for (const joinsHidden of [false, true]) {
-    test(`a tab that has joined ${joinsHidden ? "hidden" : "visible"} is ${player} once it is hidden and ${next}`, async () => {
-      const tab = await new Tab().load("no event", { hidden: joinsHidden })
-      await tab.enter()
-      if (!joinsHidden) tab.setHidden(true)
-      await tab.load("no event", { wasDiscarded })
-      assert.equal(await tab.player(), player)
-    })
-  }
+for (const [former, name, player] of [
+  ["closed", "ada", "p1"],
+  ["closed", "eve", "p2"],
+  ["crashed", "ada", "p1"],
+  ["open", "ada", "p2"],
+]) {
+  test(`if the tab of ada is ${former}, ${name} in a new tab is ${player}`, async () => {
+    const tab = await new Tab().load()
+    await tab.enter((client) => client.joinOrCreate("arena", { playerData: "ada" }))
+    await tab.load(former)
+    assert.equal(await tab.player((client) => client.joinOrCreate("arena", { playerData: name })), player)
+  })
 }
 
-test("a hidden tab stores no seat that it has left, and a visible one stores none", async () => {
+test("a seat is stored until it is left", async () => {
   const tab = await new Tab().load()
   const [room] = [await tab.enter(), await tab.enter()]
-  tab.setHidden(true)
   await tab.network.run(room.leave())
-  assert.deepEqual([...tab.stored.values()].flatMap(JSON.parse).map(({ token }) => token), ["p2"])
-  tab.setHidden(false)
-  assert.equal(tab.stored.size, 0)
+  assert.deepEqual(Object.values(tab.localStorage).map((text) => JSON.parse(text).token), ["p2"])
 })
 
 for (const [address, options, player] of [
@@ -310,12 +306,10 @@ test("createClient does not warn where sessionStorage is blocked", async () => {
   assert.deepEqual(tab.network.warnings, [])
 })
 
-test("a named seat outlives its tab, but only for the same name and user", async (context) => {
-  globalThis.localStorage = {}
-  context.after(() => delete globalThis.localStorage)
+test("a named seat is taken from an open tab, but only for the same name and user", async () => {
   const tab = new Tab()
   const inNewTab = async (options, token) => {
-    await tab.load("close")
+    await tab.load("open")
     return tab.player((client) => client.joinOrCreate("arena", options), "a", { token })
   }
   assert.equal(await inNewTab({ seatName: "ada" }), "p1")

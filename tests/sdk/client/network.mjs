@@ -50,6 +50,21 @@ class FakeSocket {
   }
 }
 
+/** Stands in for `localStorage` and `sessionStorage`. */
+export class Storage {
+  getItem(key) {
+    return this[key] ?? null
+  }
+
+  setItem(key, value) {
+    this[key] = value
+  }
+
+  removeItem(key) {
+    delete this[key]
+  }
+}
+
 /** Replaces the globals that the client uses. */
 export class Network {
   now = 0
@@ -60,6 +75,7 @@ export class Network {
   /** When a timer runs, which may be later than it should. */
   dueAt = ({ at }) => at
   #timers = new Set()
+  #pages = 0
 
   /** @param {Record<string, Server>} servers By host. @param {object} [globals] */
   constructor(servers, globals) {
@@ -85,9 +101,14 @@ export class Network {
     }
     for (const [name, value] of Object.entries(replaced)) Object.defineProperty(globalThis, name, { value, configurable: true })
     Date.now = () => this.now
-    // The client then tries addresses in the given order.
-    Math.random = () => 0.5
+    this.nextPage()
     console.warn = (...parts) => this.warnings.push(parts.join(" "))
+  }
+
+  /** With one random number, the client tries addresses in the given order. Each page takes it as its name. */
+  nextPage() {
+    const random = 0.5 + this.#pages++ * Number.EPSILON
+    Math.random = () => random
   }
 
   get last() {

@@ -44,7 +44,7 @@ async fn play(mut cluster: Cluster) {
     // The new tab hides Ada's.
     let mut bob = browser.open(&url).await;
     enter(&mut bob, BOB, "nonsense").await;
-    shows(&mut bob, "not found").await;
+    shows(&mut bob, "There is no room").await;
     enter(&mut bob, BOB, &code).await;
     shows(&mut bob, &format!("{BOB}: 0, host")).await;
 

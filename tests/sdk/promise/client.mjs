@@ -9,14 +9,16 @@ const givenBack = []
 let room, reason
 
 await obey({
-  async join({ playerData }) {
-    room = await new Client(address, { timeoutMs: 30_000 }).join(roomId, { playerData })
+  async join({ playerData, byType }) {
+    const client = new Client(address, { timeoutMs: 30_000 })
+    room = await (byType ? client.joinOrCreate("game", { private: true, playerData }) : client.join(roomId, { playerData }))
     room.onMessage("*", (data, type) => heard.push([type, data]))
     room.onStatus((status, { error, uncertain, unsent }) => {
       givenBack.push(...[...uncertain, ...unsent].map(({ type }) => type))
-      if (status === "left") reason = error.detail
+      if (status === "left") reason = error?.detail
     })
   },
+  leave: () => void room.leave(),
   send: ({ type, data }) => assert(room.send(type, data)),
   ask: ({ type, data }) => room.request(type, data),
   expect: () => ({ heard: heard.splice(0), givenBack: givenBack.splice(0), state: room.state, reason }),

@@ -45,8 +45,9 @@ impl Actor for FrameClient {
     async fn obey(&mut self, order: &Order) -> Value {
         let message = |input: &Input| json!({ "type": input.name, "data": input.data });
         match order {
-            Order::Join { player_data } => {
-                self.seat = Some(self.lobby.join(self.room.clone().player_data(player_data.clone())));
+            Order::Leave => self.update().leave(),
+            Order::Join { player_data, by_type } => {
+                self.seat = Some(self.lobby.join(target(&self.room, *by_type).player_data(player_data.clone())));
                 until("the join", async || (self.update().status() == Status::Playing).then_some(()).ok_or("no seat"))
                     .await;
             }
@@ -80,8 +81,13 @@ impl AsyncClient {
 impl Actor for AsyncClient {
     async fn obey(&mut self, order: &Order) -> Value {
         match order {
-            Order::Join { player_data } => {
-                self.client.join(self.room.clone().player_data(player_data.clone())).await.expect("a seat");
+            Order::Join { player_data, by_type } => {
+                self.client.join(target(&self.room, *by_type).player_data(player_data.clone())).await.expect("a seat");
+                Value::Null
+            }
+            Order::Leave => {
+                let client = self.client.clone();
+                tokio::spawn(async move { client.leave().await });
                 Value::Null
             }
             Order::Expect(_) => {
@@ -98,6 +104,10 @@ impl Actor for AsyncClient {
             _ => obey_input(&self.client, order).await,
         }
     }
+}
+
+fn target(by_id: &JoinOptions, by_type: bool) -> JoinOptions {
+    if by_type { JoinOptions::room_type("game".parse().expect("a type")).private() } else { by_id.clone() }
 }
 
 pub(super) async fn connect(address: &str) -> (Client, Events) {

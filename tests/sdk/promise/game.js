@@ -1,4 +1,4 @@
-// The game of scenario.json. game.rs is the same in Rust.
+// The game of the plays. game.rs is the same in Rust.
 const names = (players) => players.map((player) => player.data.name).sort()
 
 function win(room, player) {
@@ -41,6 +41,7 @@ export default {
       win(room, player)
       for (const { id } of room.players) if (id !== player.id) room.kick(id, reason)
     },
+    lock: (room) => void room.lock(),
     moves: (room) => room.state.moves,
     players: (room) => names(room.players),
     away: (room) => names(room.players.filter((player) => !player.connected)),

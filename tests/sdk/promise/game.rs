@@ -21,6 +21,7 @@ pub(super) enum Input {
     Hoard,
     End(String),
     Kick(String),
+    Lock,
     Moves,
     Players,
     Away,
@@ -69,6 +70,7 @@ impl Room for Table {
                     other.leave(&reason);
                 }
             }
+            Input::Lock => ctx.lock(),
             Input::Moves => return Ok(json!(self.moves)),
             Input::Players => return Ok(players.iter().map(name).collect()),
             Input::Away => return Ok(players.iter().filter(|other| !other.connected()).map(name).collect()),

@@ -5,10 +5,17 @@ import { obey } from "./orders.mjs"
 
 const game = await testGame(["--room", "game=game.js"])
 const players = { Ben: await game.client("Ben").joinOrCreate("game", { playerData: { name: "Ben" } }) }
+const devices = []
+let device = 0
 
 await obey({
-  async join({ playerData }) {
-    players.Ada = await game.client("Ada").join(players.Ben.id, { playerData })
+  async join({ playerData, byType }) {
+    const client = game.client("Ada", {})
+    players.Ada = devices[device] = await (byType ? client.joinOrCreate("game", { playerData }) : client.join(players.Ben.id, { playerData }))
+  },
+  leave: () => players.Ada.leave(),
+  device({ number }) {
+    players.Ada = devices[(device = number)]
   },
   async send({ who, type, data, panics }) {
     const sent = players[who].send(type, data)

@@ -19,23 +19,32 @@ use super::{
 const SNAPSHOT_WAIT: Duration = Duration::from_secs(2);
 const MESSAGE_WAIT: Duration = Duration::from_secs(5);
 
-pub(super) struct InTestRoom(TestRoom<Table>);
+pub(super) struct InTestRoom {
+    room: TestRoom<Table>,
+    has_left: bool,
+}
 
 impl InTestRoom {
     pub(super) fn new() -> Self {
         let mut room = TestRoom::<Table>::new();
         room.try_join("Ben", json!({ "name": "Ben" })).expect("a seat");
-        Self(room)
+        Self { room, has_left: false }
     }
 }
 
 impl Actor for InTestRoom {
     async fn obey(&mut self, order: &Order) -> Value {
-        let (room, ada) = (&mut self.0, id(Who::Ada));
+        let (room, ada) = (&mut self.room, id(Who::Ada));
         match order {
-            Order::Join { player_data } => drop(room.try_join("Ada", player_data.clone()).expect("a seat")),
+            Order::Join { player_data, .. } => drop(room.try_join("Ada", player_data.clone()).expect("a seat")),
+            Order::Leave => {
+                self.has_left = true;
+                room.leave(&ada);
+            }
+            Order::Device { .. } => {}
             Order::Send(input) => room.say(&id(input.who), typed(input)),
             Order::Ask(input) => return room.request(&id(input.who), typed(input)).expect("an answer"),
+            Order::Line { line: Line::Up } if self.has_left => {}
             Order::Line { line: Line::Up } => room.reconnect(&ada),
             Order::Line { .. } => room.disconnect(&ada),
             Order::Expect(_) => {
@@ -63,19 +72,21 @@ fn typed(input: &Input) -> game::Input {
 pub(super) struct InTestCluster {
     cluster: TestCluster,
     ben: TestPlayer,
-    ada: Option<TestPlayer>,
+    /// Ada on each device.
+    ada: [Option<TestPlayer>; 3],
+    device: usize,
 }
 
 impl InTestCluster {
     pub(super) async fn start() -> Self {
         let cluster = TestCluster::start::<Table>("game", 2).await;
         let ben = cluster.join_type("Ben", "game", json!({ "name": "Ben" })).await;
-        Self { cluster, ben, ada: None }
+        Self { cluster, ben, ada: Default::default(), device: 0 }
     }
 
     fn player(&mut self, who: Who) -> &mut TestPlayer {
         match who {
-            Who::Ada => self.ada.as_mut().expect("a join"),
+            Who::Ada => self.ada[self.device].as_mut().expect("a join"),
             Who::Ben => &mut self.ben,
         }
     }
@@ -84,9 +95,15 @@ impl InTestCluster {
 impl Actor for InTestCluster {
     async fn obey(&mut self, order: &Order) -> Value {
         match order {
-            Order::Join { player_data } => {
-                self.ada = Some(self.cluster.join_room("Ada", self.ben.room_id(), player_data.clone()).await);
+            Order::Join { player_data, by_type } => {
+                self.ada[self.device] = Some(if *by_type {
+                    self.cluster.join_type("Ada", "game", player_data.clone()).await
+                } else {
+                    self.cluster.join_room("Ada", self.ben.room_id(), player_data.clone()).await
+                });
             }
+            Order::Device { number } => self.device = *number,
+            Order::Leave => unreachable!("a test player cannot leave"),
             Order::Send(input) => self.player(input.who).say(&input.name, &input.data).await,
             Order::Ask(input) => {
                 return self.player(input.who).request(&input.name, &input.data).await.expect("an answer");

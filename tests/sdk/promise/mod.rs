@@ -1,4 +1,5 @@
-//! Checks the six rules of `src/guide/guarantees.md#messages` in every client and test kit, on `scenario.json`.
+//! Checks the rules of `src/guide/guarantees.md#messages` in every client and test kit, on `scenario.json`, and those of
+//! `src/guide/rooms.md#who-gets-a-seat` on `seats.json`.
 
 mod clients;
 mod game;

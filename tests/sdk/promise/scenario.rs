@@ -1,4 +1,4 @@
-//! Reads `scenario.json`, gives its orders to an actor, and checks what Ada gets.
+//! Reads the plays, gives their orders to an actor, and checks what Ada gets.
 //!
 //! Each play has a new room, in which Ben is already. His connection is only lost in a crash.
 
@@ -13,6 +13,8 @@ use test_support::{line::Line, wait::until};
 pub(super) struct Play {
     rule: u8,
     name: String,
+    #[serde(skip)]
+    pub(super) has_login: bool,
     #[serde(default)]
     skip: Skip,
     steps: Vec<Step>,
@@ -54,8 +56,16 @@ struct Step {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
 pub(super) enum Order {
-    /// Ada joins.
-    Join { player_data: Value },
+    /// Ada joins, by the room's id or by its type.
+    Join {
+        player_data: Value,
+        #[serde(default)]
+        by_type: bool,
+    },
+    /// Ada leaves, and does not wait.
+    Leave,
+    /// Ada turns to this device, with a line of its own. She begins at number 0.
+    Device { number: usize },
     /// A message, which the client must accept.
     Send(Input),
     /// A request. The reply is its answer.
@@ -139,8 +149,9 @@ pub(super) trait Actor {
 
 /// The plays that this actor can express.
 pub(super) fn plays(actor: &str) -> impl Iterator<Item = Play> {
-    let plays: Vec<Play> = serde_json::from_str(include_str!("scenario.json")).expect("the scenario");
-    plays.into_iter().filter(move |play| {
+    let read = |json| serde_json::from_str::<Vec<Play>>(json).expect("plays").into_iter();
+    let of_seats = read(include_str!("seats.json")).map(|play| Play { has_login: true, ..play });
+    read(include_str!("scenario.json")).chain(of_seats).filter(move |play| {
         eprintln!("rule {}: {}", play.rule, play.name);
         !play.skip.holds_for(actor)
     })

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs"
 import { inspect, isDeepStrictEqual } from "node:util"
 import { serverClock } from "../../../src/gateway/web/roomraft-steps.js"
-import { Network } from "../client/network.mjs"
+import { Network, Storage } from "../client/network.mjs"
 
 const SEAT = { success: true, roomId: "room", playerId: "ada", sessionToken: "secret" }
 const LOGS = ["connects", "sent", "heartbeats", "statuses", "messages", "uncertain", "unsent", "errors", "rollbacks"]
@@ -30,14 +30,13 @@ class Run {
 
   constructor({ addresses = ["a"], options }) {
     Object.assign(this, { addresses, options })
-    const stored = new Map()
-    const sessionStorage = { getItem: (key) => stored.get(key), setItem: (...pair) => stored.set(...pair), removeItem: (key) => stored.delete(key) }
+    const storages = { sessionStorage: new Storage(), localStorage: new Storage() }
     const [addEventListener, removeEventListener] = ["add", "remove"].map((verb) => (...all) => this.#page[`${verb}EventListener`](...all))
     const serverAt = (_, host) => {
       const { handshakeMs, down } = this.#servers[host] ?? {}
       return { handshakeMs, isDown: down, respond: (packet, socket) => this.#respond(host, packet, socket) }
     }
-    this.network = new Network(new Proxy({}, { get: serverAt }), { sessionStorage, addEventListener, removeEventListener })
+    this.network = new Network(new Proxy({}, { get: serverAt }), { ...storages, addEventListener, removeEventListener })
   }
 
   async step({ servers, call, with: input = {}, as = call, receive = [], socket, freeze = 0, wait = 0, times = 1 }) {
@@ -96,6 +95,7 @@ class Run {
   #reload() {
     this.#page.dispatchEvent(new Event("pagehide"))
     this.network.reset()
+    this.network.nextPage()
     this.#page = new EventTarget()
     this.module = this.client = this.room = undefined
   }

@@ -113,7 +113,7 @@ async function perform(game, players, [kind, id, data], expected) {
   if (kind === "join") {
     const newId = `p${players.size}`
     const client = game.client(newId)
-    const join = () => (players.size > 0 ? client.join(players.get("p0").id) : client.joinOrCreate("probe", { private: true }))
+    const join = () => (players.size > 0 ? client.join(players.get("p0").id) : client.create("probe", { private: true }))
     // No step shows when the registry has learned of a free seat or an unlock.
     const joined = expected && expected[newId].status !== "refused" ? eventually(join) : join()
     players.set(newId, Object.assign(await joined.catch(refusal), { messages: [] }))
@@ -165,7 +165,7 @@ class RealPlayer {
   heard() { return this.#heard.splice(0) }
   request(type, data) { return this.#room.request(type, data) }
   join(id) { return this.#enter((client) => client.join(id)) }
-  joinOrCreate(type, options) { return this.#enter((client) => client.joinOrCreate(type, options)) }
+  create(type, options) { return this.#enter((client) => client.create(type, options)) }
   leave() { return this.#room.leave() }
 
   async disconnect() {

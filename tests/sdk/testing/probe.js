@@ -27,7 +27,7 @@ const hook = (name) => (room, subject) => {
 }
 
 export default {
-  settings: { maxPlayers: 3, reconnectGraceMs: 600_000, besideOtherSeats: true },
+  settings: { maxPlayers: 3, reconnectGraceMs: 600_000 },
   state: () => ({ count: 0, plans: {} }),
   view: ({ count }) => ({ count }),
   ...Object.fromEntries(HOOKS.map((name) => [name, hook(name)])),

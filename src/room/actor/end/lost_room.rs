@@ -52,27 +52,23 @@ impl RoomActor {
             let shared = Arc::clone(&self.shared);
             let lost = self.core().room_epoch();
             let reason = reason.to_owned();
-            let is_side_seat = shared.sessions.is_side_type(&self.core().room_type);
-            spawn(async move { notify_players(&shared, &lost, &reason, &players, is_side_seat).await });
+            spawn(async move { notify_players(&shared, &lost, &reason, &players).await });
         }
     }
 }
 
-async fn notify_players(
-    shared: &Shared,
-    lost: &RoomEpoch,
-    reason: &str,
-    players: &[ConnectedPlayer],
-    is_side_seat: bool,
-) {
+async fn notify_players(shared: &Shared, lost: &RoomEpoch, reason: &str, players: &[ConnectedPlayer]) {
     let deadline = Instant::now() + OWNER_WAIT;
     let mut found = locate_room(shared, lost).await;
     while matches!(found, RoomLocation::Unknown) && Instant::now() < deadline {
         tokio::time::sleep(POLL_INTERVAL).await;
         found = locate_room(shared, lost).await;
     }
-    // Skip players who have joined another room meanwhile.
-    for player in players.iter().filter(|player| is_side_seat || shared.sessions.room(&player.player_id).is_none()) {
+    let is_elsewhere = |ConnectedPlayer { player_id, connection, .. }: &ConnectedPlayer| {
+        let rooms = shared.sessions.rooms(player_id);
+        rooms.iter().filter_map(|room| room.player(player_id)).any(|player| player.is_on(connection.id()))
+    };
+    for player in players.iter().filter(|player| !is_elsewhere(player)) {
         let message = match &found {
             RoomLocation::Owned(owner) => redirect_message(owner, player.session_token.clone()),
             RoomLocation::Unknown => left_message(&lost.room_id, reason, true),

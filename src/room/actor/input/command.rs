@@ -28,6 +28,8 @@ pub(crate) const MAILBOX_CAPACITY: usize = 1_024;
 pub(crate) enum RoomCommand {
     /// A player joins. The registry already lists its seat as joined.
     Join(Box<PlayerJoin>),
+    /// A player joins who has a seat here. Fails if it has none.
+    Return(Box<PlayerJoin>),
     /// A spectator joins.
     Watch(Box<PlayerJoin>),
     /// A player reconnects.
@@ -59,8 +61,6 @@ pub(crate) enum Leaver {
     Anybody,
     /// The request came from the connection that held the seat. Ignored if another connection has taken the seat since.
     Seated(ConnectionId),
-    /// The request came from a new connection of the same player. The connection that holds the seat is notified.
-    Newcomer(ConnectionId),
 }
 
 pub(crate) struct PlayerJoin {
@@ -105,6 +105,8 @@ pub(in crate::room::actor) struct Returned {
     pub(in crate::room::actor) entry: SeatEntry,
     /// Whether the player was in the room when the seat confirmation was sent.
     pub(in crate::room::actor) was_here: bool,
+    /// Whether the seat has got a new token. The answer then has the former one.
+    pub(in crate::room::actor) replaces: bool,
     pub(in crate::room::actor) answer: AdapterResult<SeatGrant>,
 }
 

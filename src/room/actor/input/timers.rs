@@ -39,6 +39,8 @@ pub(in crate::room::actor) enum Timer {
     Copy,
     /// A player's grace period is over.
     Grace,
+    /// All players have been away for a while.
+    Deserted,
     /// The room may be empty.
     Vacancy,
     /// A state patch may be due.
@@ -73,6 +75,7 @@ pub(in crate::room::actor) struct Timers {
     saves_soon: bool,
     pub(in crate::room::actor) copy: Option<Instant>,
     pub(in crate::room::actor) grace: Option<Instant>,
+    pub(in crate::room::actor) deserted: Option<Instant>,
     /// When to send the next state patch.
     pub(in crate::room::actor) patch: Option<Instant>,
     /// When to flush buffered messages.
@@ -106,6 +109,7 @@ impl Timers {
             saves_soon: false,
             copy: None,
             grace: None,
+            deserted: None,
             patch: None,
             flush: None,
             acknowledge: None,
@@ -233,6 +237,7 @@ impl Timers {
             (self.early_snapshot, Timer::EarlySnapshot),
             (self.copy, Timer::Copy),
             (self.grace, Timer::Grace),
+            (self.deserted, Timer::Deserted),
             (empty.vacancy_check(), Timer::Vacancy),
             (self.patch, Timer::Patch),
             (self.flush, Timer::Flush),

@@ -337,6 +337,7 @@ impl RoomActor {
             // detects disconnected players itself. Gateways resend a leave request after the player's messages.
             RoomCommand::Leave { leaver: Leaver::Seated(_), .. }
             | RoomCommand::Join(_)
+            | RoomCommand::Return(_)
             | RoomCommand::Watch(_)
             | RoomCommand::Reconnect(_)
             | RoomCommand::Save { .. }

@@ -9,11 +9,10 @@ use serde_json::Value;
 use tokio::{sync::OwnedSemaphorePermit, time::timeout};
 
 use crate::{
-    model::PlayerId,
     room::{
-        AdmissionError, Connection, JoinError, Player,
+        AdmissionError, JoinError,
         actor::{
-            Leaver, PlayerJoin, RoomActor, SeatEntry,
+            PlayerJoin, RoomActor, SeatEntry,
             hooks::guard::{HookOf, guard_call},
             input::command::{Checked, Done},
         },
@@ -26,6 +25,7 @@ use crate::{
 impl RoomActor {
     /// Lets a player or spectator enter, after the check if the room has one.
     pub(in crate::room::actor) async fn admit(&mut self, join: PlayerJoin, way: Way) {
+        let Some(join) = self.unless_seated(join, way).await else { return };
         if let Some(refusal) = self.refusal_for_view(&join.entry, way) {
             log_limited!(warn, room = %self.core().room_id, "a room refuses new players, because its view fails");
             self.free(join.entry.seat_id);
@@ -41,13 +41,8 @@ impl RoomActor {
             return self.reject(join, way, Some(AdmissionError::unavailable("too many checks are running")));
         };
         let connection = join.entry.connection.clone();
-        let former = if way == Way::Watch { None } else { self.free_former_seat(&join.player_id, &connection).await };
         let task = self.work.of_hooks.spawn_attached(Box::pin(async move {
             let _permit = permit;
-            // The check must read what `on_leave` has written.
-            if let Some(former) = former {
-                former.leave_work_done().await;
-            }
             timeout(ADMISSION_TIMEOUT, check).await.unwrap_or_else(|_| Err(AdmissionError::timed_out()))
         }));
         self.core().applicants.lock().insert(join.entry.seat_id, way);
@@ -81,13 +76,6 @@ impl RoomActor {
         }
     }
 
-    /// Removes the player if it is in the room: it may have left without notice before joining again.
-    pub(super) async fn free_former_seat(&mut self, player_id: &PlayerId, connection: &Connection) -> Option<Player> {
-        let former = self.core().player(player_id)?;
-        self.leave(player_id, Leaver::Newcomer(connection.id()), "joined again").await;
-        Some(former)
-    }
-
     /// No seat limits the checks of spectators, so they get only their room's places, and half of the server's.
     fn take_permit(&self, way: Way) -> Option<OwnedSemaphorePermit> {
         if way == Way::Watch {
@@ -116,8 +104,7 @@ impl RoomActor {
         let seat_id = join.entry.seat_id;
         if way == Way::Watch {
             self.add_spectator(join, admission).await;
-        } else {
-            self.free_former_seat(&join.player_id, &join.entry.connection).await;
+        } else if let Some(join) = self.unless_seated(join, way).await {
             if self.needs_seat_check() {
                 return self.begin_seat_check(join, way, admission);
             }

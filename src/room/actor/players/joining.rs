@@ -7,9 +7,10 @@ use crate::{
     adapter::AdapterError,
     clock::millis,
     model::{PlayerId, SeatConfirmation, SeatId},
+    protocol::REPLACED,
     registry::{MOVE_GRACE_MS, Rejection},
     room::{
-        Connection, JoinError, JoinedRoom, Player, RoomError, Way,
+        Arrival, Connection, JoinError, JoinedRoom, Player, RoomError, Way,
         actor::{
             Hook, PlayerJoin, RoomActor, SeatEntry,
             input::command::{Done, Returned},
@@ -46,8 +47,9 @@ impl RoomActor {
         }
     }
 
-    /// Starts a reconnect by asking the registry to verify the session token. The room keeps running meanwhile.
-    pub(in crate::room::actor) fn ask_reconnect(&mut self, entry: SeatEntry) {
+    /// Starts a reconnect by asking the registry to verify the session token, or to take it in place of the seat's.
+    /// The room keeps running meanwhile.
+    pub(in crate::room::actor) fn ask_reconnect(&mut self, entry: SeatEntry, replaces: bool) {
         let seat_id = entry.seat_id;
         if self.core().applicants.lock().contains_key(&seat_id) || !self.absent.returning.insert(seat_id) {
             let busy = "this session is being resumed by another connection: try again".to_owned();
@@ -58,23 +60,38 @@ impl RoomActor {
         let confirmation = SeatConfirmation { room: self.core().room_epoch(), seat_id, token: entry.token.hash() };
         let shared = std::sync::Arc::clone(&self.shared);
         self.work.push(Box::pin(async move {
+            if replaces {
+                // The join may have reserved a second seat, which must be free before the response.
+                shared.seat_releases.flush().await;
+            }
             // A request to free this seat may still be queued. Cancel the request, or it could free the seat after the
             // reconnect has confirmed the seat.
-            let answer = if shared.seat_releases.cancel(seat_id).await {
-                shared.adapter.confirm_seat(confirmation).await
-            } else {
+            let answer = if !shared.seat_releases.cancel(seat_id).await {
                 Err(AdapterError::Rejected(Rejection::SeatUnknown(confirmation.room.room_id)))
+            } else if let Some(registry) = shared.adapter.internal().filter(|_| replaces) {
+                registry.replace_token(confirmation).await
+            } else {
+                shared.adapter.confirm_seat(confirmation).await
             };
-            Done::Returned(Box::new(Returned { entry, was_here, answer }))
+            Done::Returned(Box::new(Returned { entry, was_here, replaces, answer }))
         }));
     }
 
     /// Handles the registry's answer to [`ask_reconnect`](Self::ask_reconnect).
     pub(in crate::room::actor) async fn finish_reconnect(&mut self, returned: Returned) {
-        let Returned { entry, was_here, answer } = returned;
+        let Returned { entry, was_here, replaces, answer } = returned;
         self.absent.returning.remove(&entry.seat_id);
         let present = self.core().player_on_seat(entry.seat_id);
         match (answer, present) {
+            (Ok(former), Some(player)) if replaces => {
+                if let Some(token) = former.seat.token.filter(|token| *token != entry.token.hash()) {
+                    self.end_former_token(&player, token);
+                }
+                self.resume(player, entry).await;
+            }
+            (Ok(_), Some(player)) if let Some(problem) = why_outdated(&player, &entry.connection) => {
+                let _ = entry.reply.send(Err(JoinError::Unavailable(problem.to_owned())));
+            }
             (Ok(_), Some(player)) => self.resume(player, entry).await,
             // The seat is reserved, or the player joined after the last snapshot and is missing from the restored room.
             (Ok(grant), None) if !was_here => {
@@ -103,16 +120,8 @@ impl RoomActor {
     }
 
     async fn resume(&mut self, player: Player, entry: SeatEntry) {
-        if entry.connection.is_closed() && player.connection().is_some_and(|present| !present.is_closed()) {
-            // The new connection closed during the registry call, and must not replace the open one.
-            let _ = entry.reply.send(Err(JoinError::Unavailable("the connection has ended".to_owned())));
-            return;
-        }
-        if player.has_newer_connection_than(&entry.connection) {
-            let _ = entry.reply.send(Err(JoinError::Unavailable("the player has a newer connection".to_owned())));
-            return;
-        }
         self.absent.away.remove(&entry.seat_id);
+        entry.connection.set_arrival(Arrival { has_returned: true, ..entry.connection.arrival() });
         let text = entry.token.text(&self.core().room_id);
         let older = player.connect(entry.connection.clone(), text);
         let is_new = older.as_ref().is_none_or(|older| older.id() != entry.connection.id());
@@ -120,7 +129,7 @@ impl RoomActor {
             // The newest connection gets the seat. Notify the older client, or it would reconnect and take the seat
             // back.
             self.core().outbox.discard(older.id());
-            older.send(left_message(&self.core().room_id, "another connection has taken this seat", false));
+            older.send(left_message(&self.core().room_id, REPLACED, false));
             player.unseat(&older);
         }
         self.shared.sessions.enter_room(player.id(), self.handle.clone());
@@ -231,4 +240,12 @@ impl RoomActor {
             self.check(Err(error)).await;
         }
     }
+}
+
+/// Why a reconnect must not replace the player's connection.
+fn why_outdated(player: &Player, new: &Connection) -> Option<&'static str> {
+    if new.is_closed() && player.connection().is_some_and(|present| !present.is_closed()) {
+        return Some("the connection has ended");
+    }
+    player.has_newer_connection_than(new).then_some("the player has a newer connection")
 }

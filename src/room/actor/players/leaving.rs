@@ -53,8 +53,7 @@ impl RoomActor {
                 self.core().outbox.discard(connection);
                 self.remove(player_id, reason).await;
             }
-            Leaver::Newcomer(connection) if present != Some(connection) => self.kick(player_id, reason).await,
-            _ => self.remove(player_id, reason).await,
+            Leaver::Anybody => self.remove(player_id, reason).await,
         }
     }
 

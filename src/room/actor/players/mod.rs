@@ -5,6 +5,8 @@
 //! | `admitting` | the game's check before a join |
 //! | `seat_check` | removes restored players who have no seat, before a newcomer enters |
 //! | `joining` | joins and reconnects |
+//! | `returning` | a join by a player who has a seat |
+//! | `desertion` | stops the offer of a room whose players are all away |
 //! | `leaving` | disconnects, leaves and kicks |
 //! | `endings` | takes the last packets of players who are kicked, or whose room ends |
 //! | `spectators` | clients without a seat |
@@ -12,10 +14,12 @@
 //! | `rollback` | tells players that the state is older than what they saw |
 
 mod admitting;
+pub(super) mod desertion;
 pub(super) mod endings;
 mod joining;
 mod leaving;
 pub(super) mod restored_seats;
+mod returning;
 pub(super) mod rollback;
 mod seat_check;
 mod spectators;

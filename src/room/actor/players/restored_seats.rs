@@ -18,7 +18,8 @@ use crate::{
 const DELAY: Duration = Duration::from_millis(200);
 
 impl RoomActor {
-    pub(in crate::room::actor) fn confirm_restored_seats_soon(&self) {
+    pub(in crate::room::actor) fn confirm_restored_seats_soon(&mut self) {
+        self.absent.desertion = super::desertion::Desertion::None;
         if self.absent.away.is_empty() {
             return;
         }

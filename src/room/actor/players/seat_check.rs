@@ -52,7 +52,7 @@ impl RoomActor {
         }
         let SeatCheck { join, way, admission, epoch, seated } = check;
         let seat_id = join.entry.seat_id;
-        self.free_former_seat(&join.player_id, &join.entry.connection).await;
+        let Some(join) = self.unless_seated(join, way).await else { return };
         match self.refusal_after_seat_check(seated.as_ref(), epoch) {
             None => {
                 self.join(join, admission).await;

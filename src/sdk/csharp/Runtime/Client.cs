@@ -86,7 +86,7 @@ namespace Roomraft
 
         /// <summary>Resumes a session with its <see cref="Room.Token"/>, or takes a reserved seat. Logs in first if it can.</summary>
         public Task<Room> ReconnectAsync(string token, CancellationToken cancellationToken = default(CancellationToken)) =>
-            Room.Enter(_context, Call.Reconnect(token ?? throw new ArgumentNullException(nameof(token)), mayBeReserved: true),
+            Room.Enter(_context, Call.Reconnect(token ?? throw new ArgumentNullException(nameof(token))),
                 cancellationToken, mayBeMatch: true);
 
         /// <summary>

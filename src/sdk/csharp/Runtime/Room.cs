@@ -246,7 +246,7 @@ namespace Roomraft
 
         /// <summary>
         /// Leaves the room once the open requests are answered or have timed out; new ones are refused. It never fails:
-        /// without a connection, the server frees the seat after the room's grace period.
+        /// without a connection, the client goes on trying to tell the room for a minute.
         /// </summary>
         public Task LeaveAsync() => _context.Call(_seat.LeaveAfterRequests, null, CancellationToken.None);
 
@@ -262,7 +262,7 @@ namespace Roomraft
             context.ThrowIfDisposed();
             var room = new Room(context);
             if (mayBeMatch) room.OnEnd = _ => context.PastMatches.Add(room.Id);
-            return context.Call(() => room.Enter(call), room.Abandon, cancellation);
+            return context.Call(() => room.Enter(call, call.Key), room.Abandon, cancellation);
         }
 
         internal Action<RoomraftException> OnEnd
@@ -278,9 +278,9 @@ namespace Roomraft
 
         internal void Abandon() => _seat.Abandon();
 
-        internal async Task<Room> Enter(Call call)
+        internal async Task<Room> Enter(Call call, string key)
         {
-            await _seat.Enter(call);
+            await _seat.Enter(call, key);
             _context.Register(_backlog);
             return this;
         }

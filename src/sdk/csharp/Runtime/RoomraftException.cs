@@ -66,7 +66,7 @@ namespace Roomraft
         public const string Locked = "locked";
         /// <summary>There is no such room, room type, session or queue.</summary>
         public const string Unknown = "unknown";
-        /// <summary>The same login has entered the queue again, or another search of the client has replaced this one.</summary>
+        /// <summary>A later call has taken this seat, or this place in a queue.</summary>
         public const string Replaced = "replaced";
         /// <summary>The members of a party disagree, or some did not come.</summary>
         public const string Party = "party";

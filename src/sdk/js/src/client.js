@@ -9,15 +9,18 @@
 //              └ Reader: decodes the room's state
 import { resolveAddress, withoutQuery } from "./address.js"
 import { AddressBook } from "./address_book.js"
+import { within } from "./countdown.js"
+import { throwIfAborted } from "./error.js"
 import { toJson } from "./json.js"
-import { canKeepSeats, keptSeats } from "./kept_seats.js"
+import { keptSeats } from "./kept_seats.js"
+import { roomIn } from "./links.js"
 import { Login } from "./login.js"
 import { checkOptions, CREATE_OPTIONS, JOIN_OPTIONS, MATCH_OPTIONS, WATCH_OPTIONS } from "./options.js"
 import { PastMatches } from "./past_matches.js"
 import { Probe } from "./probe.js"
-import { Room } from "./room.js"
+import { GIVE_UP, Room } from "./room.js"
 import { RoomList } from "./room_list.js"
-import { warn } from "./runtime.js"
+import { isPage, warn } from "./runtime.js"
 import { Search } from "./search.js"
 import { Ticket } from "./ticket.js"
 
@@ -27,7 +30,7 @@ export { showStatus } from "./status_bar.js"
 /** @typedef {import("roomraft").Client} PublicClient */
 /** @typedef {import("roomraft").ClientOptions} ClientOptions */
 /** @typedef {import("./kept_seats.js").KeptSeat} KeptSeat */
-/** @typedef {Pick<import("roomraft").JoinOptions, "signal" | "newSeat" | "seatName">} SeatOptions */
+/** @typedef {Pick<import("roomraft").JoinOptions, "signal" | "newSeat" | "seatName" | "playerData">} SeatOptions */
 /**
  * What the rooms and searches of one client share.
  * @typedef {object} Config
@@ -44,13 +47,15 @@ export { showStatus } from "./status_bar.js"
  * @property {boolean} isFirefox
  * @property {Probe} [probe]
  * @property {PastMatches} pastMatches
+ * @property {(token: string) => void} leaveLater Frees a seat whose leave no server has heard.
  * @property {Set<Ticket>} [singleSearches] The running searches, with the option `singleSearch`.
  */
 
 const CAPABILITIES = { reservations: true, compactState: true, addresses: true, reasons: true, counts: true }
 const DEFAULT_TIMEOUT_MS = 10_000
-/** Players paste an invitation where a page asks for its code. */
-const INVITATION = /^\s*https?:\/\/[^#]*#(\S+)\s*$/i
+/** How long a call waits for the earlier leaves. */
+const LEAVES_WAIT_MS = 3_000
+const LATE_LEAVE_TIMEOUT_MS = 60_000
 
 /** @param {string | readonly string[]} addresses @param {ClientOptions} options */
 export function createClient(addresses, options = {}) {
@@ -67,8 +72,13 @@ export class Client {
   #keptSeats
   /** The given addresses, without logins. */
   #urls
-  /** @type {Login | undefined} None if the page has asked for `keepSeat`: it may renew a token that names no user. */
   #login
+  /** A page that has asked for `keepSeat` may renew a token that names no user. */
+  #ignoresUser
+  /** @type {Map<object, string>} The rooms that this client is in, each with its call. */
+  #calls = new Map()
+  /** @type {Map<Search, Promise<unknown>>} The leaves that no server has heard yet. */
+  #leaves = new Map()
 
   /** @param {string | readonly string[]} addresses @param {ClientOptions} options */
   constructor(addresses, options = {}) {
@@ -80,15 +90,17 @@ export class Client {
     const attemptMs = Math.max(timeoutMs, DEFAULT_TIMEOUT_MS)
     const isFirefox = Socket === globalThis.WebSocket && /Firefox\//.test(globalThis.navigator?.userAgent)
     const probe = isFirefox ? new Probe() : undefined
-    if (options.keepSeat ?? canKeepSeats()) this.#keptSeats = keptSeats()
-    if (this.#keptSeats && !options.keepSeat) this.#login = new Login(token, urls)
+    if (options.keepSeat ?? isPage()) this.#keptSeats = keptSeats(options.keepSeat)
+    this.#login = new Login(token, urls)
+    this.#ignoresUser = options.keepSeat
     this.#urls = urls.map(withoutQuery)
     const book = new AddressBook(urls)
     const { immutableState = true, freezeState = immutableState, listShifts = true, keepMessages = true, singleSearch = true } = options
     const queues = { pastMatches: new PastMatches(), singleSearches: singleSearch ? new Set() : undefined }
     const capabilities = { ...CAPABILITIES, listShifts: listShifts ? true : undefined }
     const states = { immutableState: immutableState || freezeState, freezeState, keepMessages, capabilities }
-    this.#config = { Socket, token: this.#login?.token ?? token, addresses: book, ...states, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe, ...queues }
+    const connections = { Socket, token: this.#login.token, addresses: book, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe }
+    this.#config = { ...connections, ...states, ...queues, leaveLater: (seat) => this.#leaveLater(seat) }
   }
 
   get [Symbol.toStringTag]() {
@@ -108,7 +120,7 @@ export class Client {
   /** @type {PublicClient["join"]} */
   async join(roomId, options = {}) {
     checkOptions(options, JOIN_OPTIONS)
-    return this.#join({ roomId: INVITATION.exec(roomId)?.[1] ?? roomId, playerData: options.playerData }, options)
+    return this.#join({ roomId: roomIn(roomId), playerData: options.playerData }, options)
   }
 
   /** @type {PublicClient["joinNamed"]} */
@@ -121,7 +133,7 @@ export class Client {
   /** @type {PublicClient["watch"]} */
   async watch(roomId, options = {}) {
     checkOptions(options, WATCH_OPTIONS)
-    return this.#join({ roomId, watch: true, playerData: options.playerData })
+    return this.#join({ roomId: roomIn(roomId), watch: true, playerData: options.playerData })
   }
 
   /** @type {PublicClient["findMatch"]} */
@@ -129,7 +141,8 @@ export class Client {
     checkOptions(options, MATCH_OPTIONS)
     const { newSeat, seatName, onWait, signal, ...input } = options
     const rest = { ...copyOf(input), onWait, signal }
-    return this.#keep({ queue }, () => Ticket.findMatch(this.#config, queue, rest), { signal, newSeat, seatName })
+    const enter = (/** @type {boolean} */ returns) => Ticket.findMatch(this.#config, queue, rest, returns)
+    return this.#take({ queue }, enter, { signal, newSeat, seatName, playerData: rest.playerData })
   }
 
   /** @type {PublicClient["reconnect"]} */
@@ -160,7 +173,7 @@ export class Client {
 
   /** @type {PublicClient["info"]} */
   info(roomId) {
-    return this.#request("GetRoomInfo", { roomId })
+    return this.#request("GetRoomInfo", { roomId: roomIn(roomId) })
   }
 
   /** @param {string} token @param {KeptSeat} [kept] */
@@ -168,7 +181,7 @@ export class Client {
     const { addresses, capabilities, pastMatches } = this.#config
     const memory = kept?.memory
     const input = { sessionToken: token, ...capabilities, ...(memory && { remembers: true, playerData: memory.playerData }) }
-    const call = { name: "ReconnectRoom", input, mayBeReserved: !kept }
+    const call = { name: "ReconnectRoom", input }
     const urls = kept && addresses.recall(kept.addresses ?? [])
     // It may be a match.
     return Room.enter(this.#config, call, { onEnd: (roomId) => pastMatches.add(roomId), urls, kept })
@@ -185,24 +198,49 @@ export class Client {
   /** @param {Record<string, unknown>} given @param {SeatOptions} options */
   #join(given, { signal, newSeat, seatName } = {}) {
     const input = copyOf(given)
-    const enter = () => Room.enter(this.#config, { name: "JoinRoom", input: { ...input, ...this.#config.capabilities } }, { signal })
-    return input.watch ? enter() : this.#keep({ ...input, playerData: undefined, options: undefined }, enter, { signal, newSeat, seatName })
+    const { roomType, create, roomId, roomKey, query, playerData } = input
+    const { capabilities } = this.#config
+    const enter = (/** @type {boolean | undefined} */ returns) => Room.enter(this.#config, { name: "JoinRoom", input: { ...input, returns, ...capabilities } }, { signal })
+    if (input.watch) return enter(undefined)
+    const isByType = roomType !== undefined && roomKey === undefined
+    const call = { roomType, create, roomId, roomKey, query, private: input.private || undefined }
+    return this.#take(call, (returns) => enter(isByType ? returns : undefined), { signal, newSeat, seatName, playerData })
   }
 
   /**
+   * Takes the seat that this browser keeps for the call, or else lets the server find the login's or a new one.
    * @template {import("roomraft").Room} R
-   * @param {object} call @param {() => Promise<R>} enter @param {SeatOptions} options
+   * @param {object} call @param {(returns: boolean) => Promise<R>} ask @param {SeatOptions} options
    */
-  #keep(call, enter, { signal, newSeat, seatName }) {
-    const { addresses, timeoutMs } = this.#config
-    const resume = async (/** @type {KeptSeat} */ seat) => {
-      const room = await this.#reconnect(seat.token, seat)
-      if (!signal?.aborted) return room
-      await room.leave()
-      // `enter` then rejects as the signal asks.
-      throw signal.reason
+  async #take(call, ask, options) {
+    const { addresses: book, timeoutMs } = this.#config
+    if (this.#leaves.size) {
+      for (const search of this.#leaves.keys()) search.wake()
+      await within(LEAVES_WAIT_MS, Promise.all(this.#leaves.values()))
     }
-    return this.#keptSeats?.take({ urls: this.#urls, book: addresses, login: this.#login, timeoutMs, call, signal, newSeat, seatName, resume, enter }) ?? enter()
+    const key = JSON.stringify(call)
+    const enter = () => ask(!options.newSeat && !this.#leaves.size && !Array.from(this.#calls.values()).includes(key))
+    const resume = async (/** @type {KeptSeat} */ seat) => {
+      const room = /** @type {import("./kept_seats.js").KeptRoom} */ (await this.#reconnect(seat.token, seat))
+      if (options.signal?.aborted) await room[GIVE_UP]()
+      throwIfAborted(options.signal)
+      return room
+    }
+    const taking = { urls: this.#urls, book, login: this.#login, ignoresUser: this.#ignoresUser, timeoutMs, call, options, resume, enter }
+    const room = await (this.#keptSeats?.take(taking) ?? enter())
+    this.#calls.set(room, key)
+    room.onStatus((status) => status === "left" && this.#calls.delete(room))
+    return room
+  }
+
+  /** @param {string} sessionToken */
+  #leaveLater(sessionToken) {
+    const { addresses, capabilities } = this.#config
+    const search = new Search(this.#config)
+    const found = search.run({ name: "ReconnectRoom", input: { sessionToken, ...capabilities } }, addresses.ordered(), LATE_LEAVE_TIMEOUT_MS)
+    const delivery = found.then(({ link }) => link.request("LeaveRoom", {}).finally(() => link.close()))
+    this.#keptSeats?.onLateLeave(sessionToken, delivery)
+    this.#leaves.set(search, delivery.catch(() => {}).then(() => this.#leaves.delete(search)))
   }
 
   /** @param {string} name @param {object} input */

@@ -36,3 +36,15 @@ export function stopwatch() {
     return globalThis.document?.hidden && passedMs <= THROTTLED_MS_MAX ? Math.max(passedMs, STEP_MS) : STEP_MS
   }
 }
+
+/**
+ * Waits for a promise, but no longer than this. Gives nothing after that time.
+ * @template T @param {number} ms @param {T | Promise<T>} promise
+ * @returns {Promise<T | undefined>}
+ */
+export function within(ms, promise) {
+  return new Promise((resolve, reject) => {
+    const cancel = countdown(ms, () => resolve(undefined))
+    Promise.resolve(promise).then(resolve, reject).then(cancel)
+  })
+}

@@ -7,6 +7,9 @@ const SENTENCES = /** @type {Record<string, string | undefined>} */ ({
   UNAVAILABLE: "The game is not available right now.",
 })
 
+/** The server's reason when another device or tab takes a seat. */
+export const REPLACED = "another connection has taken this seat"
+
 /** @implements {PublicError} */
 export class RoomraftError extends Error {
   name = "RoomraftError"
@@ -36,7 +39,7 @@ export function failure(code, detail, reason, message = SENTENCES[code] ?? detai
  */
 export function removal(text) {
   if (text === "the match has not filled") return failure("REMOVED", text, "unfilled")
-  if (text !== "another connection has taken this seat") return failure("REMOVED", text)
+  if (text !== REPLACED) return failure("REMOVED", text)
   return failure("REMOVED", text, "replaced", "You are now playing in another tab, or on another device.")
 }
 

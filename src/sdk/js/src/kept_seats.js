@@ -1,130 +1,137 @@
-// The option `keepSeat`: hands the seats of a page to the page that a reload makes of it.
+// The option `keepSeat`: hands the seats of a page that has gone to the next page of this browser.
 //
-// A duplicated tab copies sessionStorage, and would take the seats away. So they are stored for any next page only between
-// the two. A hidden tab may be discarded without an event, so it stores them too, but only for a page that was discarded.
-import { isTemporary } from "./error.js"
-import { namedSeat, storeNamedSeat } from "./named_seats.js"
-import { MEMORY } from "./room.js"
+// Each seat is a record in localStorage. It is free once its page has said so at `pagehide`, or has lost its Web Lock in a
+// crash or a discard. sessionStorage only names the tab, so that two tabs which reload together do not swap their seats.
+import { isTemporary, RoomraftError } from "./error.js"
+import { codeIn, normalized } from "./links.js"
+import { hash } from "./login.js"
+import { MEMORY, REPLACE } from "./room.js"
 import { isPage, warn } from "./runtime.js"
 
-/** @typedef {import("./login.js").Login} Login */
-/** @typedef {import("roomraft").Room & { team?: number }} KeptRoom */
+/** @typedef {import("roomraft").Room & { team?: number } & Record<symbol, any>} KeptRoom */
 /**
  * @typedef {object} KeptSeat
- * @property {string[]} keys The calls that resume it: the one that took it, and a join by the room's id or code.
  * @property {string} token
+ * @property {string[]} keys The calls that resume it: the one that took it, and a join by the room's id or code.
+ * @property {number} user See `Login.user`.
+ * @property {number} person A hash of its `seatName` or `playerData`.
+ * @property {number} takenAt
  * @property {number} [team]
- * @property {number} [user] See {@link Login.user}.
  * @property {import("./room.js").Memory} [memory]
  * @property {string[]} [addresses] Where it was played last, and other servers of that cluster.
+ * @property {boolean} [isLeft] Its player has left, and no server has heard of that yet.
  */
+/** @typedef {KeptSeat & { isFree: boolean, page: string, tab: string, hasLock: boolean, storedAt: number }} StoredSeat */
 /**
  * @template R
  * @typedef {object} Taking
  * @property {string[]} urls The client's addresses.
  * @property {import("./address_book.js").AddressBook} book
- * @property {Login} [login]
+ * @property {import("./login.js").Login} login
+ * @property {boolean} [ignoresUser] Whether this tab's seat goes to any login.
  * @property {number} timeoutMs
  * @property {{ roomId?: unknown }} call What tells this call from others.
- * @property {AbortSignal} [signal]
- * @property {boolean} [newSeat]
- * @property {string} [seatName]
+ * @property {import("./client.js").SeatOptions} options
  * @property {(seat: KeptSeat) => Promise<KeptRoom>} resume
  * @property {() => Promise<R>} enter
  */
 
-const RELOAD_KEY = "roomraft seats"
-const DISCARD_KEY = "roomraft seats of a hidden page"
-const KEPT_MAX = 16
-/** The id of a private room is its type and its code. */
-const PRIVATE_ID = /^[^:]+-([A-Z2-9]{8})$/
+const PREFIX = "roomraft kept "
+const TAB_KEY = "roomraft tab"
+/** The longest grace period. */
+const KEPT_MS = 24 * 60 * 60 * 1000
 
 /** @type {KeptSeats | undefined} */
 let ofPage
 
-/** Those of all clients of this page. */
-export function keptSeats() {
+/** @type {Record<string, string>} Stands in for a blocked localStorage, so that this page still returns after a long outage. */
+const inMemory = {}
+
+/** Those of all clients of this page. @param {boolean} [isAskedFor] */
+export function keptSeats(isAskedFor) {
+  if (!ofPage && isAskedFor && records() === inMemory) warn("keepSeat needs a page with localStorage")
   return (ofPage ??= new KeptSeats())
 }
 
-export function canKeepSeats() {
-  try {
-    return isPage() && Boolean(globalThis.sessionStorage)
-  } catch {
-    // A browser that blocks cookies throws.
-    return false
-  }
-}
-
 export class KeptSeats {
-  /** @type {Set<KeptSeat>} */
-  #seats = new Set()
-  /** @type {WeakSet<KeptSeat>} Those that a call of this page has taken. */
-  #inUse = new WeakSet()
+  #page = `${Math.random()}`
+  #tab = attempt(() => globalThis.sessionStorage.getItem(TAB_KEY)) ?? this.#page
+  /** @type {Map<string, { current: () => KeptSeat, room?: KeptRoom }>} The seats that this page is in or resumes, by token. */
+  #playing = new Map()
+  #lastTakenAt = 0
+  #hasLock = false
+  /** @type {(value?: unknown) => void} */
+  #unlock = () => {}
   /** @type {Promise<unknown> | undefined} Calls for a new seat wait for it, so that those of a double click stay in order. */
   #givingUp
 
   constructor() {
-    try {
-      const storage = globalThis.sessionStorage
-      const wasDiscarded = /** @type {any} */ (globalThis.document)?.wasDiscarded
-      const stored = storage.getItem(RELOAD_KEY) ?? (wasDiscarded ? storage.getItem(DISCARD_KEY) : null)
-      this.#store(RELOAD_KEY, false)
-      // The browser may show this very page again, from its cache.
-      globalThis.addEventListener("pageshow", () => this.#store(RELOAD_KEY, false))
-      globalThis.addEventListener("pagehide", () => this.#store(RELOAD_KEY, true))
-      globalThis.addEventListener("visibilitychange", () => this.#storeIfHidden())
-      this.#seats = new Set(JSON.parse(stored ?? "[]"))
-      this.#storeIfHidden()
-    } catch {
-      warn("keepSeat needs a page with sessionStorage")
-    }
+    globalThis.addEventListener?.("pagehide", () => {
+      attempt(() => globalThis.sessionStorage.setItem(TAB_KEY, this.#tab))
+      this.#storeAll(true)
+      this.#unlock()
+    })
+    // The browser may show this very page again, from its cache.
+    globalThis.addEventListener?.("pageshow", (event) => event.persisted && this.#open())
+    globalThis.addEventListener?.("storage", () => this.#endTakenSeats())
+    this.#open()
   }
 
   /**
-   * Resumes the seat that the same call had before the reload, or else takes a new one. With `newSeat`, it leaves that seat.
-   * @template {KeptRoom} R
+   * Resumes the seat that this player has for the call, or else takes a new one. With `newSeat`, it leaves this tab's.
+   * @template {import("roomraft").Room} R
    * @param {Taking<R>} taking
    * @returns {Promise<R>}
    */
-  async take({ urls, book, login, timeoutMs, call, signal, newSeat, seatName, resume, enter }) {
+  async take({ urls, book, login, ignoresUser, timeoutMs, call, options, resume, enter }) {
+    const { signal, newSeat, seatName, playerData } = options
     // React's StrictMode aborts a call at once and repeats it. The seat is for the second call.
     if (signal && (await signal).aborted) return enter()
     const keyOf = (/** @type {object} */ named) => JSON.stringify([urls, named])
     const wanted = [call, { code: normalized(call.roomId ?? "") }].map(keyOf)
-    // Another tab may be playing in the named seat, so a call for a new one leaves it alone.
-    const named = (!newSeat && namedSeat(seatName)) || []
-    const free = () => Array.from(this.#seats).concat(named).filter((seat) => !this.#inUse.has(seat) && wanted.some((key) => seat.keys.includes(key)))
-    if (login && free().length) await login.refresh(timeoutMs)
-    const former = free().find((seat) => !login || (seat.user ?? 0) === login.user)
-    if (newSeat) await (this.#givingUp = Promise.all([this.#givingUp, former && this.#giveUp(former, resume)]))
-    const resumed = former && !newSeat ? await this.#resume(former, resume) : undefined
-    const room = /** @type {R} */ (resumed ?? (await enter()))
-    const codes = Array.from(PRIVATE_ID.exec(room.id) ?? [], (code) => keyOf({ code: normalized(code) }))
-    const keys = codes.concat(keyOf(call), keyOf({ roomId: room.id }))
-    const taken = { keys, token: room.token, team: room.team, user: login?.user }
-    storeNamedSeat(seatName, taken)
-    this.#add(room, {
-      ...taken,
-      get memory() {
-        return /** @type {any} */ (room)[MEMORY]
-      },
-      get addresses() {
-        return book.remember(room.address)
-      },
-    })
+    const fitting = () => stored().filter((seat) => !this.#playing.has(seat.token) && wanted.some((key) => seat.keys.includes(key)))
+    const person = hash(JSON.stringify(seatName ? { seatName } : [playerData]))
+    const [locks] = fitting().length ? await Promise.all([heldLocks(), ignoresUser || login.refresh(timeoutMs)]) : []
+    const isFree = (/** @type {StoredSeat} */ seat) => seat.isFree || (seat.hasLock && locks?.includes(PREFIX + seat.page) === false)
+    const seats = fitting().filter((seat) => !seat.isLeft)
+    const ofTab = seats.find((seat) => seat.tab === this.#tab && isFree(seat) && (ignoresUser || seat.user === login.user))
+    const isMine = (/** @type {StoredSeat} */ seat) => seat.user === login.user && (seat.user ? !ignoresUser : seat.person === person)
+    const isNamed = (/** @type {StoredSeat} */ seat) => seatName && seat.person === person && (ignoresUser || seat.user === login.user)
+    const former = newSeat ? undefined : (ofTab ?? seats.filter((seat) => isNamed(seat) || (isMine(seat) && isFree(seat))).pop())
+    const unwanted = fitting().filter((seat) => (seat.isLeft ? seat.page !== this.#page : newSeat && seat.token === ofTab?.token))
+    const resuming = former && this.#resume(former, resume)
+    if (newSeat || unwanted.length) await (this.#givingUp = Promise.all([this.#givingUp, Promise.all(unwanted.map((seat) => giveUp(seat, resume)))]))
+    const resumed = resuming && (await resuming)
+    const room = /** @type {R & KeptRoom} */ (resumed ?? (await enter()))
+    const own = codeIn(room.id).map((code) => keyOf({ code })).concat(keyOf(call), keyOf({ roomId: room.id }))
+    const earlier = resumed && former
+    const keys = Array.from(new Set(own.concat(earlier?.keys ?? [])))
+    const takenAt = earlier?.takenAt ?? (this.#lastTakenAt = Math.max(Date.now(), this.#lastTakenAt + 1))
+    const seat = { token: room.token, keys, user: login.user, person, takenAt, team: room.team }
+    this.#add(room, () => ({ ...seat, memory: room[MEMORY], addresses: book.remember(room.address) }))
     return room
   }
 
-  /** @param {KeptRoom} room @param {KeptSeat} seat */
-  #add(room, seat) {
-    this.#seats.add(seat)
-    this.#inUse.add(seat)
-    this.#storeIfHidden()
+  /**
+   * Keeps a seat that was left until a server has heard of that, in case this page closes first.
+   * @param {string} token @param {Promise<unknown>} delivery
+   */
+  onLateLeave(token, delivery) {
+    const seat = read(token)
+    this.#playing.delete(token)
+    if (seat) this.#store({ ...seat, isLeft: true }, true)
+    delivery.then(() => forget(token), () => {})
+  }
+
+  /** @param {KeptRoom} room @param {() => KeptSeat} current */
+  #add(room, current) {
+    const { token } = room
+    this.#playing.set(token, { current, room })
+    this.#store(current(), false)
     room.onStatus((status, { error }) => {
+      if (status !== "left" || !this.#playing.delete(token)) return
       // After an outage that was too long for the client, the server may still have the seat.
-      if (status === "left") (isTemporary(error) ? this.#inUse : this.#seats).delete(seat)
-      this.#storeIfHidden()
+      if (read(token)?.page === this.#page) isTemporary(error) ? this.#store(current(), true) : forget(token)
     })
   }
 
@@ -133,49 +140,97 @@ export class KeptSeats {
    * @param {KeptSeat} seat @param {(seat: KeptSeat) => Promise<KeptRoom>} resume
    */
   async #resume(seat, resume) {
-    let room
-    this.#inUse.add(seat)
+    this.#playing.set(seat.token, { current: () => seat })
+    this.#store(seat, false)
     try {
-      room = Object.assign(await resume(seat), { team: seat.team })
+      return Object.assign(await resume(seat), { team: seat.team })
     } catch (error) {
-      this.#inUse.delete(seat)
-      if (isTemporary(error)) throw error
+      this.#playing.delete(seat.token)
+      if (error instanceof RoomraftError && !isTemporary(error)) return forget(seat.token)
+      this.#store(seat, true)
+      throw error
     }
-    this.#seats.delete(seat)
-    return room
   }
 
-  /** @param {KeptSeat} seat @param {(seat: KeptSeat) => Promise<KeptRoom>} resume */
-  async #giveUp(seat, resume) {
-    this.#seats.delete(seat)
-    this.#storeIfHidden()
-    // If the room cannot be reached, it frees the seat after its grace period.
-    await resume(seat).then((room) => room.leave(), () => {})
-  }
-
-  #storeIfHidden() {
-    this.#store(DISCARD_KEY, globalThis.document?.hidden)
-  }
-
-  /** @param {string} key @param {boolean} isWanted Otherwise the key is removed. */
-  #store(key, isWanted) {
-    try {
-      globalThis.sessionStorage.removeItem(key)
-      if (!isWanted) return
-      const seats = Array.from(this.#seats).slice(-KEPT_MAX)
-      // A hidden page goes on receiving, so an old memory would make the room repeat messages.
-      const stored = key === DISCARD_KEY ? seats.map((seat) => ({ ...seat, memory: undefined })) : seats
-      globalThis.sessionStorage.setItem(key, JSON.stringify(stored))
-    } catch {
-      // A storage that is missing or full must not fail a join.
+  #open() {
+    // A duplicate of this tab must get another name.
+    attempt(() => globalThis.sessionStorage.removeItem(TAB_KEY))
+    this.#hasLock = false
+    this.#endTakenSeats()
+    this.#storeAll(false)
+    const hold = () => {
+      this.#hasLock = true
+      this.#storeAll(false)
+      return new Promise((unlock) => (this.#unlock = unlock))
     }
+    if (isPage()) globalThis.navigator?.locks?.request(PREFIX + this.#page, hold).catch(() => {})
+  }
+
+  /** Both tabs have the same token, so the server would let this one take the seat back. Back within a tab may do so. */
+  #endTakenSeats() {
+    for (const [token, { room }] of Array.from(this.#playing)) {
+      if ((read(token)?.tab ?? this.#tab) !== this.#tab) room?.[REPLACE]()
+    }
+  }
+
+  /** @param {boolean} isFree */
+  #storeAll(isFree) {
+    for (const { current } of this.#playing.values()) this.#store(current(), isFree)
+  }
+
+  /** @param {KeptSeat} seat @param {boolean} isFree */
+  #store(seat, isFree) {
+    // This page goes on receiving, so its memory would make the room repeat messages.
+    const memory = isFree ? seat.memory : undefined
+    const record = { ...seat, memory, isFree, page: this.#page, tab: this.#tab, hasLock: this.#hasLock, storedAt: Date.now() }
+    attempt(() => (records()[PREFIX + seat.token] = JSON.stringify(record)))
   }
 }
 
 /**
- * The server ignores case, spaces and dashes in a code.
- * @param {unknown} code
+ * If the room cannot be reached, it frees the seat after its grace period.
+ * @param {KeptSeat} seat @param {(seat: KeptSeat) => Promise<KeptRoom>} resume
  */
-function normalized(code) {
-  return String(code).replace(/[\s\u2010-\u2015-]/g, "").toUpperCase()
+function giveUp(seat, resume) {
+  forget(seat.token)
+  return resume(seat).then((room) => room.leave(), () => {})
+}
+
+/** Oldest first. Removes those that are too old. */
+function stored() {
+  const seats = Object.keys(records()).flatMap((key) => (key.startsWith(PREFIX) && read(key.slice(PREFIX.length))) || [])
+  return seats.filter((seat) => Date.now() - seat.storedAt < KEPT_MS || forget(seat.token)).sort((one, other) => one.takenAt - other.takenAt)
+}
+
+/** @param {string} token @returns {StoredSeat | undefined} */
+function read(token) {
+  return attempt(() => JSON.parse(records()[PREFIX + token]))
+}
+
+/** @param {string} token @returns {undefined} */
+function forget(token) {
+  delete records()[PREFIX + token]
+}
+
+/** @returns {Record<string, string>} */
+function records() {
+  return attempt(() => globalThis.localStorage) ?? inMemory
+}
+
+/** A page on plain `http:` has none. */
+async function heldLocks() {
+  const locks = await globalThis.navigator?.locks?.query().catch(() => {})
+  return locks?.held?.map(({ name }) => name)
+}
+
+/**
+ * A storage that is blocked or full must not fail a join.
+ * @template T @param {() => T} use
+ */
+function attempt(use) {
+  try {
+    return isPage() ? use() : undefined
+  } catch {
+    return undefined
+  }
 }

@@ -1,8 +1,8 @@
-import { countdown } from "./countdown.js"
+import { within } from "./countdown.js"
 
 /** @typedef {import("roomraft").ClientOptions["token"]} Token */
 
-/** Tells the user of a page from the one before a reload: a kept seat keeps its login, so no other may get it. */
+/** Tells the user of a page from that of an earlier one: a kept seat keeps its login, so no other may get it. */
 export class Login {
   /** @type {Token} What connections log in with. */
   token
@@ -17,7 +17,7 @@ export class Login {
 
   /** A hash of the last login's user, or 0 without a login. */
   get user() {
-    return Array.from(userOf(this.#lastToken ?? "")).reduce((hash, letter) => (hash * 31 + letter.charCodeAt(0)) % (2 ** 47 - 115), 0)
+    return hash(userOf(this.#lastToken ?? ""))
   }
 
   /**
@@ -26,14 +26,13 @@ export class Login {
    */
   async refresh(timeoutMs) {
     const { token } = this
-    if (typeof token !== "function") return
-    let cancel = () => {}
-    await new Promise((resolve) => {
-      cancel = countdown(timeoutMs, () => resolve(undefined))
-      Promise.resolve(token()).then(resolve, resolve)
-    })
-    cancel()
+    if (typeof token === "function") await within(timeoutMs, token()).catch(() => {})
   }
+}
+
+/** @param {string} text */
+export function hash(text) {
+  return text.split("").reduce((sum, letter) => (sum * 31 + letter.charCodeAt(0)) % (2 ** 47 - 115), 0)
 }
 
 /**

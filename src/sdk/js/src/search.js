@@ -1,17 +1,19 @@
 import { resolveRedirect, withoutQuery } from "./address.js"
 import { Connector } from "./connector.js"
-import { countdown } from "./countdown.js"
+import { countdown, within } from "./countdown.js"
 import { BlockedAddressError, failure, isTemporary, RoomraftError } from "./error.js"
 
 /** @typedef {import("./client.js").Config} Config */
 /** @typedef {import("./link.js").Link} Link */
-/** @typedef {{ name: string, input: any, mayBeReserved?: boolean }} Call */
+/** @typedef {{ name: string, input: any, isRepeated?: boolean }} Call `isRepeated` if the client itself makes it again. */
 /** @typedef {{ link: Link, response: any, relayedPast?: string }} Found `relayedPast` names the redirect that the player is relayed past. */
 /** @typedef {{ url: string, call: Call }} Offer The first server that has offered to relay, and the request that accepts. */
 
 const BACKOFF_MIN_MS = 100
 const BACKOFF_MAX_MS = 2_000
 const REDIRECTS_MAX = 8
+/** How long a reconnect tries to get a login. */
+const LOGIN_PATIENCE_MS = 3_000
 
 /** Sends a request to one server after another, follows redirects, and backs off after each round of failures. */
 export class Search {
@@ -30,6 +32,8 @@ export class Search {
   #reject = () => {}
   #endBackoff = () => {}
   #isFirstRound = true
+  /** @type {number | undefined} */
+  #firstLoginAt
   /** Whether the current attempt has sent its request. */
   #hasAsked = false
   #isAbandoned = false
@@ -208,8 +212,7 @@ export class Search {
 
   /** @param {Link} link @param {Call} call */
   async #request(link, call) {
-    if (call.name !== "ReconnectRoom") await this.#logIn(link)
-    else if (call.mayBeReserved) await this.#tryToLogIn(link)
+    if (this.#config.token !== undefined) await (call.name === "ReconnectRoom" ? this.#tryToLogIn(link) : this.#logIn(link, call.isRepeated))
     this.#hasAsked = true
     const response = await this.#ask(link, call)
     if (response.relay && !call.input.relay && this.#offered === this.#relayedPast) return this.#ask(link, relayed(call, response))
@@ -233,23 +236,25 @@ export class Search {
   }
 
   /**
-   * A reserved seat gets its login from this connection. A session token is also valid without one.
+   * A reserved seat, or a join that a crash has undone, gets its login from this connection. A session token is also valid
+   * without one.
    * @param {Link} link
    */
   async #tryToLogIn(link) {
+    this.#firstLoginAt ??= Date.now()
     try {
-      await this.#logIn(link)
+      await within(LOGIN_PATIENCE_MS, this.#logIn(link, true))
     } catch (error) {
       // Another server may be able to check the login.
-      if (link.error || (this.#isFirstRound && isTemporary(error))) throw link.error ?? error
+      if (link.error || (isTemporary(error) && Date.now() - this.#firstLoginAt < LOGIN_PATIENCE_MS)) throw link.error ?? error
     }
   }
 
-  /** @param {Link} link */
-  async #logIn(link) {
+  /** @param {Link} link @param {boolean} [isRepeated] Nobody would see an error of the page's function, and try again. */
+  async #logIn(link, isRepeated) {
     const { token } = this.#config
-    if (token === undefined) return
-    const login = await link.request("Authenticate", { token: typeof token === "function" ? await token() : token })
+    const fail = (/** @type {unknown} */ error) => Promise.reject(isRepeated ? failure("UNAVAILABLE", `the token function has failed: ${error}`) : error)
+    const login = await link.request("Authenticate", { token: typeof token === "function" ? await Promise.resolve(token()).catch(fail) : token })
     if (!login.success) throw new RoomraftError("UNAUTHORIZED", login.error)
   }
 }
@@ -264,7 +269,7 @@ function redirected(call, { roomId, reservation }) {
   if (name !== "JoinRoom") return call
   // With the type, the first target picks another room if this one refuses the player. Later targets must not.
   const roomType = input.reservation ? undefined : input.roomType
-  return { name, input: { ...input, roomType, roomId, reservation } }
+  return { ...call, input: { ...input, roomType, roomId, reservation } }
 }
 
 /**

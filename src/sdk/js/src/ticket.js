@@ -1,6 +1,6 @@
 import { failure, isTemporary, RoomraftError, throwIfAborted } from "./error.js"
 import { notify } from "./handlers.js"
-import { Room } from "./room.js"
+import { GIVE_UP, Room } from "./room.js"
 import { Search } from "./search.js"
 
 /** @typedef {import("roomraft").MatchOptions} MatchOptions */
@@ -28,6 +28,8 @@ export class Ticket {
   #signal
   /** @type {string | undefined} Proves to the next server how long the player has waited. */
   #resume
+  /** Whether it asks for the seat that the login has. One that it finds after a wait would be another device's. */
+  #returns = false
   /** @type {Search | undefined} Stopping it also closes the connection that it has found. */
   #search
   /** @type {Link | undefined} */
@@ -49,11 +51,12 @@ export class Ticket {
 
   /**
    * With `singleSearch`, a call takes over a running search that is the same: its seat may be held or taken already.
-   * @param {Config} config @param {string} queue @param {MatchOptions} options
+   * @param {Config} config @param {string} queue @param {MatchOptions} options @param {boolean} returns
    * @returns {Promise<MatchRoom>}
    */
-  static async findMatch(config, queue, { playerData, onWait, signal, ...input }) {
+  static async findMatch(config, queue, { playerData, onWait, signal, ...input }, returns) {
     const own = new this(config, { queue, ...input }, playerData)
+    own.#returns = returns
     const ticket = own.#others().find((other) => other.#key === own.#key && !other.#isEnded && !signal?.aborted) ?? own
     ticket.#signal?.removeEventListener("abort", ticket.#stop)
     ticket.#caller?.reject(replaced())
@@ -72,10 +75,10 @@ export class Ticket {
     if (!this.#isEnded) this.#replaceOthers(this.#input.queue)
     singleSearches?.add(this)
     try {
-      for (let timeoutMs = this.#config.timeoutMs; ; timeoutMs = REQUEUE_TIMEOUT_MS) {
+      for (let isRepeated = false; ; isRepeated = true) {
         this.#throwIfAborted()
         const search = (this.#search = new Search(this.#config))
-        const seat = await this.#wait(search, timeoutMs)
+        const seat = await this.#wait(search, isRepeated)
         // Of two matches that are found together, the first gets its turn.
         for (let other; seat && (other = this.#others().find((ticket) => ticket.#joining)); ) await other.#joining
         this.#throwIfAborted()
@@ -123,14 +126,14 @@ export class Ticket {
 
   /**
    * @param {Search} search
-   * @param {number} timeoutMs
+   * @param {boolean} isRepeated
    * @returns {Promise<MatchSeat | undefined>} Nothing if the connection was lost.
    */
-  async #wait(search, timeoutMs) {
-    const { addresses, pastMatches } = this.#config
-    const input = { ...this.#input, addresses: true, reasons: true }
-    const call = { name: "FindMatch", input: { ...input, resume: this.#resume, formerRooms: pastMatches.roomIds } }
-    const { link } = await search.run(call, addresses.ordered(), timeoutMs)
+  async #wait(search, isRepeated) {
+    const { addresses, pastMatches, timeoutMs } = this.#config
+    const input = { ...this.#input, addresses: true, reasons: true, returns: this.#returns || undefined }
+    const call = { name: "FindMatch", input: { ...input, resume: this.#resume, formerRooms: pastMatches.roomIds }, isRepeated }
+    const { link } = await search.run(call, addresses.ordered(), isRepeated ? REQUEUE_TIMEOUT_MS : timeoutMs)
     this.#link = link
     /** @type {Promise<MatchSeat | undefined>} */
     const outcome = new Promise((resolve, reject) => {
@@ -140,6 +143,7 @@ export class Ticket {
         if (name !== "$waiting") return
         const { resume = this.#resume, ...status } = data
         this.#resume = resume
+        this.#returns = false
         if (this.#onWait) notify([this.#onWait], status)
       }
       link.listen(onMessage, () => resolve(undefined))
@@ -160,7 +164,7 @@ export class Ticket {
       pastMatches.add(id)
       if (error?.reason === "unfilled") pastMatches.keepWait(this.#input.queue, this.#resume)
     }
-    const entering = Room.enter(this.#config, { name: "JoinRoom", input }, { onEnd }).then((room) => {
+    const entering = Room.enter(this.#config, { name: "JoinRoom", input, isRepeated: true }, { onEnd }).then((room) => {
       if (!this.#isEnded) this.#replaceOthers()
       return room
     })
@@ -171,6 +175,7 @@ export class Ticket {
       this.#joining = undefined
     })
     const room = await entering.catch((error) => {
+      if (error.code === "NOT_FOUND") this.#returns = false
       if (error.code === "NOT_FOUND" || isTemporary(error)) return
       pastMatches.add(roomId)
       throw error
@@ -179,7 +184,7 @@ export class Ticket {
     // The other players of a shared client may still join it.
     if (singleSearches) pastMatches.add(roomId)
     if (!this.#isEnded) return Object.assign(room, { team })
-    await room.leave()
+    await /** @type {import("./kept_seats.js").KeptRoom} */ (room)[GIVE_UP]()
   }
 }
 

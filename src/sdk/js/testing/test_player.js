@@ -63,7 +63,7 @@ export class TestPlayer {
     return this.#returns.after(async () => {
       await this.#connect()
       const sessionToken = isRestored && (await this.#node.order({ savedSeat: [input.roomId, this.playerId] }))
-      return sessionToken ? this.#enter("ReconnectRoom", { sessionToken }) : this.#enter("JoinRoom", input)
+      return sessionToken ? this.#enter("ReconnectRoom", { sessionToken }) : this.#enter("JoinRoom", { ...input, returns: true })
     })
   }
 
@@ -72,7 +72,7 @@ export class TestPlayer {
     return this.#returns.after(async () => {
       await this.#connect()
       try {
-        await this.#call("FindMatch", search)
+        await this.#call("FindMatch", { ...search, returns: true })
         const { roomId, reservation, team, code, message } = await this.#answer("a match")
         if (code) throw new RoomraftError(code, message)
         this.team = team
@@ -118,6 +118,8 @@ export class TestPlayer {
   leave() {
     return this.#returns.after(async () => {
       try {
+        // A leave while offline counts too.
+        if (this.status === "reconnecting" && this.#token) await this.takeSeatAgain()
         if (this.status === "playing") await this.#call("LeaveRoom", {})
       } finally {
         this.status = "left"

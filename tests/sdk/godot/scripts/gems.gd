@@ -14,7 +14,7 @@ func test_a_guest_joins_by_the_code_collects_a_gem_and_hosts_when_its_host_has_l
 	var guest := _start("Guest")
 	var code := await _host(host)
 	await _enter(guest, "nonsense")
-	expect("not found" in guest.get_node("Status").text, true)
+	expect("There is no room" in guest.get_node("Status").text, true)
 	await _enter(guest, " %s " % code.to_lower())
 	await until(func() -> bool: return _runners(guest).size() == 2)
 	var path := "Game/Runners/%d" % guest.multiplayer.get_unique_id()

@@ -18,7 +18,9 @@ func test_obeys_orders() -> void:
 func _obey(order: Dictionary) -> Variant:
 	match order.do:
 		"join":
-			await _join(order.playerData)
+			await _join(order.playerData, order.byType)
+		"leave":
+			_room.leave()
 		"send":
 			expect(_room.send(order.type, order.data), true)
 		"ask":
@@ -30,8 +32,13 @@ func _obey(order: Dictionary) -> Variant:
 	return null
 
 
-func _join(player_data: Dictionary) -> void:
-	_room = await new_client().join(arguments[1], {"player_data": player_data})
+func _join(player_data: Dictionary, by_type: bool) -> void:
+	if by_type:
+		_room = await new_client().join_or_create(
+			"game", {"player_data": player_data, "private": true}
+		)
+	else:
+		_room = await new_client().join(arguments[1], {"player_data": player_data})
 	expect(_room.error, null)
 	_heard = messages_of(_room)
 	_room.error_received.connect(func(error: RoomraftError) -> void: fail(str(error)))

@@ -17,6 +17,7 @@ namespace Roomraft.Internal
         public readonly Loop Loop;
         public readonly AddressBook Addresses;
         public readonly Random Random;
+        public readonly OwnSeats OwnSeats;
         public readonly PastMatches PastMatches = new PastMatches();
         /// <summary>The running searches, with <see cref="ClientOptions.SingleSearch"/>.</summary>
         public readonly List<Ticket> SingleSearches = new List<Ticket>();
@@ -36,6 +37,7 @@ namespace Roomraft.Internal
             Random = options.Random ?? new Random(Guid.NewGuid().GetHashCode());
             Loop = new Loop(options.UseThreads, options.Clock, Log);
             Addresses = new AddressBook(urls, Loop, Random);
+            OwnSeats = new OwnSeats(this);
         }
 
         /// <summary>For a call of the API, including retries.</summary>
@@ -89,18 +91,19 @@ namespace Roomraft.Internal
         }
 
         /// <summary>
-        /// Asks the game for the player's login, on the thread that has made the client if that is an engine's.
+        /// Asks the game for the player's login, on the thread that has made the client if that is an engine's. Fails
+        /// with <paramref name="code"/> if the game does, and gives null after <paramref name="patienceMs"/>.
         /// </summary>
-        public Task<string> LoginToken()
+        public async Task<string> LoginToken(string code, double? patienceMs)
         {
-            if (Options.TokenProvider == null) return Task.FromResult(Options.Token);
+            if (Options.TokenProvider == null) return Options.Token;
             var token = new Promise<string>(Loop);
             Loop.Outside(() =>
             {
-                if (_gameContext == null) Provide(token);
-                else _gameContext.Post(_ => Provide(token), null);
+                if (_gameContext == null) Provide(token, code);
+                else _gameContext.Post(_ => Provide(token, code), null);
             });
-            return token.Task;
+            using (patienceMs == null ? null : Loop.After(patienceMs.Value, () => token.Resolve(null))) return await token.Task;
         }
 
         /// <summary>Includes a backlog in <see cref="Update"/> and <see cref="Dispose"/>.</summary>
@@ -123,6 +126,7 @@ namespace Roomraft.Internal
         public void Dispose() => Loop.Post(() =>
         {
             _isDisposed = true;
+            OwnSeats.Close();
             foreach (var cancel in _cancellations.ToArray()) cancel();
             foreach (var backlog in _backlogs) backlog.Owner.Dispose();
             _backlogs = new Backlog[0];
@@ -162,7 +166,7 @@ namespace Roomraft.Internal
             });
         }
 
-        async void Provide(Promise<string> token)
+        async void Provide(Promise<string> token, string code)
         {
             try
             {
@@ -170,7 +174,7 @@ namespace Roomraft.Internal
             }
             catch (Exception error)
             {
-                token.Reject(new RoomraftException(ErrorCodes.Unauthorized, $"the TokenProvider failed: {error.Message}",
+                token.Reject(new RoomraftException(code, $"the TokenProvider failed: {error.Message}",
                     null, error));
             }
         }

@@ -10,33 +10,42 @@ namespace Roomraft.Internal
     {
         public readonly string Name;
         public readonly JsonValue Input;
-        public readonly bool MayBeReserved;
+        /// <summary>Whether the client makes it by itself, so that the game cannot try again.</summary>
+        public readonly bool IsRepeated;
 
-        public Call(string name, JsonValue input, bool mayBeReserved = false)
+        public Call(string name, JsonValue input, bool isRepeated = false)
         {
             Name = name;
             Input = input;
-            MayBeReserved = mayBeReserved;
+            IsRepeated = isRepeated;
         }
 
         public bool IsReconnect => Name == "ReconnectRoom";
 
-        public static Call Join(JsonValue input) => new Call("JoinRoom", WithCapabilities(input));
+        public static Call Join(JsonValue input, bool isRepeated = false) => new Call("JoinRoom", WithCapabilities(input), isRepeated);
 
         public static Call Spectate(string roomId, JsonValue playerData) => Join(
             JsonValue.EmptyObject.With("roomId", roomId).With("watch", true)
-                .With("playerData", playerData.IsNull ? null : playerData));
+                .With("playerData", playerData.IsNull ? null : playerData), isRepeated: true);
 
-        public static Call Reconnect(string token, bool mayBeReserved = false) =>
-            new Call("ReconnectRoom", WithCapabilities(JsonValue.EmptyObject.With("sessionToken", token)), mayBeReserved);
+        public static Call Reconnect(string token) =>
+            new Call("ReconnectRoom", WithCapabilities(JsonValue.EmptyObject.With("sessionToken", token)));
 
         /// <summary>The reconnect of a client that has had the seat.</summary>
         public static Call Return(string token, long lastSend, JsonValue playerData) => new Call("ReconnectRoom",
             Reconnect(token).Input.With("remembers", true).With("lastSend", lastSend)
                 .With("playerData", playerData.IsNull ? null : playerData));
 
+        /// <summary>The same for joins that would return to the same seat. Null unless the server chooses the room.</summary>
+        public string Key => Input.ContainsKey("roomType") && !Input.ContainsKey("roomKey")
+            ? $"{Input["roomType"]} {Input["private"]} {Input["metadata"]}"
+            : null;
+
+        /// <summary>The request that asks for the seat that the login has, or for another.</summary>
+        public Call Returning(bool returns) => new Call(Name, Input.With("returns", returns), IsRepeated);
+
         /// <summary>The request that also asks for patches in which the items of a list may shift.</summary>
-        public Call WithListShifts() => new Call(Name, Input.With("listShifts", true), MayBeReserved);
+        public Call WithListShifts() => new Call(Name, Input.With("listShifts", true), IsRepeated);
 
         /// <summary>The request for the target of a redirect.</summary>
         public Call Redirected(JsonValue redirect)
@@ -45,15 +54,15 @@ namespace Roomraft.Internal
             // With the type, the first target picks another room if this one refuses the player. Later targets must not.
             var input = Input.ContainsKey("reservation") ? Input.With("roomType", null) : Input;
             return new Call(Name,
-                input.With("roomId", redirect["roomId"]).With("reservation", redirect["reservation"].StringOrNull));
+                input.With("roomId", redirect["roomId"]).With("reservation", redirect["reservation"].StringOrNull), IsRepeated);
         }
 
         /// <summary>The request that makes a server wait for the room's next owner.</summary>
-        public Call Avoiding(string owner) => new Call(Name, Input.With("unreachable", owner), MayBeReserved);
+        public Call Avoiding(string owner) => new Call(Name, Input.With("unreachable", owner), IsRepeated);
 
         /// <summary>The request that makes a server relay the player to the target of its redirect.</summary>
         public Call Relayed(JsonValue redirect) =>
-            new Call(Name, Redirected(redirect).Input.With("relay", redirect["relay"]), MayBeReserved);
+            new Call(Name, Redirected(redirect).Input.With("relay", redirect["relay"]), IsRepeated);
 
         static JsonValue WithCapabilities(JsonValue input) =>
             input.With("reservations", true).With("compactState", true).With("addresses", true).With("reasons", true)
@@ -75,6 +84,8 @@ namespace Roomraft.Internal
         const double BackoffMinMs = 100;
         const double BackoffMaxMs = 2000;
         const int RedirectsMax = 8;
+        /// <summary>How long a reconnect tries to get a login.</summary>
+        const double LoginPatienceMs = 3000;
 
         readonly Context _context;
         readonly Connector _connector;
@@ -87,6 +98,7 @@ namespace Roomraft.Internal
         RoomraftException _stopReason;
         Promise<bool> _backoff;
         bool _isFirstRound = true;
+        double? _firstLoginAt;
         /// <summary>The redirect that the seat could not follow in its previous search.</summary>
         readonly string _failedBefore;
         /// <summary>The last redirect with an offer to relay.</summary>
@@ -144,7 +156,7 @@ namespace Roomraft.Internal
             EndBackoff();
         }
 
-        void EndBackoff() => _backoff?.Resolve(true);
+        public void EndBackoff() => _backoff?.Resolve(true);
 
         async void Retry(Call call, List<string> urls)
         {
@@ -279,8 +291,8 @@ namespace Roomraft.Internal
 
         async Task<JsonValue> Request(Call call)
         {
-            if (!call.IsReconnect) await LogIn();
-            else if (call.MayBeReserved) await TryToLogIn();
+            if (call.IsReconnect) await TryToLogIn();
+            else await LogIn(call.IsRepeated, null);
             var response = await Ask(call.Name, call.Input);
             if (response["relay"].StringOrNull != null && !_hasAccepted && _offered == _failedBefore)
                 return await Ask(call.Name, call.Relayed(response).Input);
@@ -304,24 +316,28 @@ namespace Roomraft.Internal
             return response;
         }
 
-        /// <summary>A reserved seat gets its login from this connection. A session token is also valid without one.</summary>
+        /// <summary>
+        /// A reserved seat, or a join that a crash has undone, gets its login from this connection. A session token is also
+        /// valid without one.
+        /// </summary>
         async Task TryToLogIn()
         {
+            _firstLoginAt = _firstLoginAt ?? _context.Loop.Now;
             try
             {
-                await LogIn();
+                await LogIn(true, LoginPatienceMs);
             }
             catch (Exception error)
             {
                 if (Link.Error != null) throw Link.Error;
                 // Another server may be able to check the login.
-                if (_isFirstRound && (error as RoomraftException)?.IsTemporary == true) throw;
+                if (_context.Loop.Now - _firstLoginAt < LoginPatienceMs && (error as RoomraftException)?.IsTemporary == true) throw;
             }
         }
 
-        async Task LogIn()
+        async Task LogIn(bool isRepeated, double? patienceMs)
         {
-            var token = await _context.LoginToken();
+            var token = await _context.LoginToken(isRepeated ? ErrorCodes.Unavailable : ErrorCodes.Unauthorized, patienceMs);
             if (token == null) return;
             var login = await Link.Request("Authenticate", JsonValue.EmptyObject.With("token", token));
             if (!login["success"].IsTrue) throw new RoomraftException(ErrorCodes.Unauthorized, login["error"].StringOrNull);

@@ -15,6 +15,7 @@ namespace Roomraft.Internal
         const double TimeLeftMaxMs = 9e14;
         /// <summary>What a queue says when it ends a match whose players have not come.</summary>
         const string Unfilled = "the match has not filled";
+        const string Replaced = "another connection has taken this seat";
 
         public readonly RoomState State;
         public readonly Inbox Inbox;
@@ -40,6 +41,8 @@ namespace Roomraft.Internal
         JsonValue _playerData = JsonValue.Null;
         /// <summary>Whether the connection only brings the last packets of a seat that has ended.</summary>
         bool _hasEnded;
+        /// <summary>Whether a server may keep the seat, so that a leave must reach it.</summary>
+        bool _isSeated;
         bool _refusesRequests;
         Task<bool> _leaving;
 
@@ -66,12 +69,15 @@ namespace Roomraft.Internal
             return TimeSpan.FromMilliseconds(Math.Max(0, Math.Min(leftMs.Value, TimeLeftMaxMs)));
         }
 
-        public async Task Enter(Call call)
+        /// <summary><paramref name="key"/> is the same for calls that would return to the same seat.</summary>
+        public async Task Enter(Call call, string key)
         {
             _playerData = call.Input["playerData"];
             try
             {
-                var response = await Take(call, _context.TimeoutMs, null);
+                var returns = call.IsRepeated || await _context.OwnSeats.MayReturn(key);
+                var response = await Take(call.Key == null ? call : call.Returning(returns), _context.TimeoutMs, null);
+                if (key != null && Status != RoomStatus.Left) _context.OwnSeats.Calls[this] = key;
                 Action expire = () => Finish(new RoomraftException(ErrorCodes.Timeout, "the room did not send its state"));
                 if ((response["state"].IsTrue || _hasEnded) && !State.HasArrived)
                 {
@@ -87,11 +93,11 @@ namespace Roomraft.Internal
             }
         }
 
-        /// <summary>Ends a join that the game has cancelled. The server may be giving the seat just now.</summary>
+        /// <summary>Ends a join that the game has cancelled. The server may be giving the seat just now, and keeps one that the player had.</summary>
         public void Abandon()
         {
             var link = Link ?? _line.Asked;
-            if (link != null && link.Error == null) link.Request("LeaveRoom", JsonValue.EmptyObject);
+            if (link != null && link.Error == null) link.Request("LeaveRoom", JsonValue.EmptyObject.With("cancels", true));
             Finish(null);
         }
 
@@ -122,12 +128,12 @@ namespace Roomraft.Internal
 
         async Task<bool> LeaveOnce()
         {
-            // If this fails, the server frees the seat after the room's grace period.
             for (var remainingMs = LeaveTimeoutMs; Link != null && remainingMs > 0; remainingMs -= LeaveRetryMs)
             {
                 try
                 {
                     await Link.Request("LeaveRoom", JsonValue.EmptyObject, remainingMs);
+                    _isSeated = false;
                     break;
                 }
                 catch (RoomraftException error)
@@ -150,6 +156,7 @@ namespace Roomraft.Internal
             Token = response["sessionToken"].StringOrNull ?? "";
             State.ForgetPair();
             _hasEnded = response["ended"].IsTrue;
+            _isSeated = Token != "" && !_hasEnded;
             Link.OnEcho = (handled, range) => Acknowledge(handled, range, "the room does not acknowledge messages");
             var repeatRequests = Requests.Repeater();
             var uncertain = _outbox.Resume(response, LinkToRoom, repeatRequests);
@@ -224,7 +231,8 @@ namespace Roomraft.Internal
                     break;
                 case "$left":
                     var why = data["reason"].StringOrNull;
-                    var removed = new RoomraftException(ErrorCodes.Removed, why, why == Unfilled ? RefusalReasons.Unfilled : null);
+                    var reason = why == Unfilled ? RefusalReasons.Unfilled : why == Replaced ? RefusalReasons.Replaced : null;
+                    var removed = new RoomraftException(ErrorCodes.Removed, why, reason);
                     // The game gets the room even without a state, for its last messages.
                     if (_hasEnded) _firstState.Resolve(true);
                     if (data["canReconnect"].IsTrue) Reconnect(removed, null);
@@ -293,6 +301,8 @@ namespace Roomraft.Internal
         {
             if (Status == RoomStatus.Left) return;
             var cause = error ?? new RoomraftException(ErrorCodes.ConnectionClosed, "the player has left the room");
+            _context.OwnSeats.Calls.Remove(this);
+            if (_refusesRequests && _isSeated && error?.IsTemporary != false) _context.OwnSeats.LeaveLater(Token);
             if (Id != "") OnEnd?.Invoke(error);
             _firstState.Reject(cause);
             Requests.GiveUpAll(cause.Message);

@@ -26,6 +26,8 @@ namespace Roomraft.Internal
         /// <summary>Set while it takes its seat.</summary>
         Promise<bool> _joinEnded;
         bool _isReplaced;
+        /// <summary>Whether it asks for the seat that the login has. One that it finds after a wait would be another device's.</summary>
+        bool _returns;
         /// <summary>The call that gets the news and the result.</summary>
         volatile FindMatchCall _caller;
 
@@ -85,9 +87,10 @@ namespace Roomraft.Internal
             if (_context.Options.SingleSearch) _context.SingleSearches.Add(this);
             try
             {
-                for (var timeoutMs = _context.TimeoutMs; ; timeoutMs = Seat.ReconnectTimeoutMs)
+                _returns = await _context.OwnSeats.MayReturn(Queue);
+                for (var isRepeated = false; ; isRepeated = true)
                 {
-                    var match = await Wait(timeoutMs);
+                    var match = await Wait(isRepeated);
                     var room = match == null || _line.IsClosed ? null : await Join(match);
                     if (room == null) continue;
                     _caller.Result.Resolve(room);
@@ -125,11 +128,12 @@ namespace Roomraft.Internal
         }
 
         /// <summary>Returns null if the connection is lost.</summary>
-        async Task<JsonValue> Wait(double timeoutMs)
+        async Task<JsonValue> Wait(bool isRepeated)
         {
             _line.Disconnect();
             var input = _input.With("resume", _resume).With("formerRooms", _context.PastMatches.RoomIds);
-            await _line.Connect(new Call("FindMatch", input), timeoutMs);
+            var call = new Call("FindMatch", input, isRepeated);
+            await _line.Connect(_returns ? call.Returning(true) : call, isRepeated ? Seat.ReconnectTimeoutMs : _context.TimeoutMs);
             _next = new Promise<JsonValue>(_context.Loop);
             _line.Listen();
             var match = await _next.Task;
@@ -150,6 +154,7 @@ namespace Roomraft.Internal
             catch (RoomraftException error)
             {
                 if (_line.IsClosed) throw;
+                _returns &= error.IsTemporary;
                 if (!error.IsTemporary && error.Code != ErrorCodes.NotFound)
                 {
                     _context.PastMatches.Add(match["roomId"].StringOrNull);
@@ -172,7 +177,7 @@ namespace Roomraft.Internal
             var input = JsonValue.EmptyObject.With("roomId", match["roomId"]).With("reservation", match["reservation"])
                 .With("playerData", _playerData);
             _joining = new Room(_context) { Team = (int)match["team"].Number };
-            var room = await _joining.Enter(Call.Join(input));
+            var room = await _joining.Enter(Call.Join(input, isRepeated: true), Queue);
             foreach (var other in Others) other.Replace();
             var past = _context.PastMatches;
             // The other players of a shared client may still join it.
@@ -193,6 +198,7 @@ namespace Roomraft.Internal
                 _next.Reject(new RoomraftException(data["code"].StringOrNull, data["message"].StringOrNull,
                     data["reason"].StringOrNull));
             if (message.Name != "$waiting") return;
+            _returns = false;
             _resume = data["resume"].StringOrNull ?? _resume;
             _news.Publish(new WaitInfo(data));
         }

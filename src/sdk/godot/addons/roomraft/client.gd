@@ -211,6 +211,9 @@ func _run(task: _Task, outcome_of: Callable) -> Variant:
 	if problem:
 		task.finish(RoomraftError.new("INVALID_REQUEST", problem))
 		return outcome_of.call(task)
+	if _context.leave_count > 0:
+		# Ends their backoffs, since a join waits for them.
+		_context.woke.emit()
 	_loop.add(task)
 	task.outcome_of = outcome_of
 	return task.answered

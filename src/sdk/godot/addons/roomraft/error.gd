@@ -9,7 +9,7 @@ var code: String
 var message: String
 ## More detail, or empty: [code]full[/code], [code]locked[/code] or [code]unknown[/code] for a room;
 ## [code]full[/code], [code]replaced[/code], [code]party[/code], [code]room[/code] or
-## [code]unfilled[/code] for a match.
+## [code]unfilled[/code] for a match; [code]replaced[/code] for a seat that another device has.
 var reason: String
 
 

@@ -3,6 +3,8 @@ extends RefCounted
 
 # The app has come to the front: a connection may be dead, or possible again.
 signal woke
+# The player has left this seat, and no server has heard of that.
+signal left_unheard(token: String)
 
 const _AddressBook := preload("address_book.gd")
 const _PastMatches := preload("past_matches.gd")
@@ -34,6 +36,10 @@ var timeout_ms := TIMEOUT_MS
 var handshake_ms := 0.0
 # Weak references to the searches in queues.
 var tickets: Array[WeakRef] = []
+# For each seat, a text that is the same for calls that would return to it.
+var call_keys := {}
+# Of the leaves that no server has heard yet.
+var leave_count := 0
 # Each with its deadline. A socket that is dropped at once may lose its last packets.
 var closing_sockets := {}
 
@@ -51,6 +57,11 @@ func awake_ms() -> float:
 	_awake_ms += minf(now - _looked_at, FRAME_MS_MAX)
 	_looked_at = now
 	return _awake_ms
+
+
+# Whether a call should get the seat that its login has.
+func may_return(call_key: String) -> bool:
+	return leave_count == 0 and call_key not in call_keys.values()
 
 
 # For one handshake or request.

@@ -1,5 +1,5 @@
 extends RefCounted
-# Sends `LeaveRoom`. If that fails, the server frees the seat after the room's grace period.
+# Sends `LeaveRoom`. If it `cancels` a call, the server keeps a seat that the player had before.
 
 const _Context := preload("context.gd")
 const _Countdown := preload("countdown.gd")
@@ -11,15 +11,21 @@ const RETRY_MS := 250.0
 
 var _context: _Context
 var _link: _Link
+var _input: Dictionary
 var _remaining_ms := TIMEOUT_MS
 var _call: _Task
 var _pause: _Countdown
 
 
-func _init(context: _Context, link: _Link) -> void:
+func _init(context: _Context, link: _Link, cancels := false) -> void:
 	_context = context
 	_link = link
-	_call = link.request("LeaveRoom", {}, _remaining_ms)
+	_input = {"cancels": true} if cancels else {}
+	_call = link.request("LeaveRoom", _input, _remaining_ms)
+
+
+func is_heard() -> bool:
+	return _call.is_finished and not (_call.error and _call.error.is_temporary())
 
 
 func is_over() -> bool:
@@ -32,5 +38,5 @@ func is_over() -> bool:
 		_remaining_ms -= RETRY_MS
 		if _remaining_ms <= 0:
 			return true
-		_call = _link.request("LeaveRoom", {}, _remaining_ms)
+		_call = _link.request("LeaveRoom", _input, _remaining_ms)
 	return false

@@ -5,6 +5,7 @@ extends RefCounted
 # client's rooms still leave in order. When the game quits, no frame follows, so its seats are kept.
 
 const _Context := preload("context.gd")
+const _LateLeave := preload("late_leave.gd")
 const _Loop := preload("loop.gd")
 const _Task := preload("task.gd")
 
@@ -16,6 +17,7 @@ var _is_stopped := false
 
 func _init(context: _Context) -> void:
 	_context = context
+	context.left_unheard.connect(_on_left_unheard)
 
 
 # A lambda that uses a room and is connected to it would keep it in memory for ever.
@@ -64,6 +66,11 @@ func _notification(what: int) -> void:
 	if what == NOTIFICATION_PREDELETE:
 		for holder: RefCounted in _tasks.values():
 			_Loop.forget_listeners(holder)
+
+
+func _on_left_unheard(token: String) -> void:
+	if not _is_stopped:
+		add(_LateLeave.new(_context, token))
 
 
 func _on_frame(_self: RefCounted) -> void:

@@ -10,6 +10,8 @@ const _Link := preload("link.gd")
 const _Task := preload("task.gd")
 
 const REDIRECTS_MAX := 8
+# How long a call waits for the earlier leaves.
+const LEAVES_WAIT_MS := 3_000.0
 
 var link: _Link
 # By default, those of the address book.
@@ -22,8 +24,8 @@ var failed_before := ""
 var relayed_past := ""
 # The wait before the first attempt.
 var delay_ms := 0.0
-# A session token is valid without a login. Only a seat that a backend has reserved takes one.
-var logs_in := true
+# Set if the server chooses the room: see `call_keys` of the context.
+var call_key := ""
 
 var _context: _Context
 var _connector: _Connector
@@ -95,6 +97,11 @@ func _skip_backoff() -> void:
 func _await_start() -> bool:
 	if _context.now_ms() < _created_at + delay_ms:
 		return false
+	var takes_seat := _name in ["JoinRoom", "FindMatch"]
+	if takes_seat and _context.leave_count > 0 and _context.now_ms() < _created_at + LEAVES_WAIT_MS:
+		return false
+	if call_key:
+		_first_input["returns"] = _context.may_return(call_key)
 	if urls.is_empty():
 		urls = _context.book.ordered()
 	if silent_url:
@@ -174,7 +181,7 @@ func _on_connected(opened: _Link) -> void:
 		_unreachable.clear()
 	if _redirect:
 		_input = _redirected(_first_input if "relay" in _input else _input)
-	if logs_in and _context.login_token:
+	if _context.login_token:
 		_call = link.request("Authenticate", {"token": _context.login_token})
 		_stage = _await_login
 	else:
@@ -319,4 +326,8 @@ func _is_refusal(cause: RoomraftError) -> bool:
 
 func _warn_of_typos(response: Dictionary) -> void:
 	for field: String in response.get("unknownFields", []):
-		_context.platform.warn('the server does not know the option "%s"' % field.to_snake_case())
+		# The client itself has added this one.
+		if field != "returns":
+			_context.platform.warn(
+				'the server does not know the option "%s"' % field.to_snake_case()
+			)

@@ -36,10 +36,13 @@ const RECONNECT_TIMEOUT_MS := 60_000.0
 const SHORT_LIVED_MS := 2_000.0
 # What a queue says when it ends a match whose players have not come.
 const UNFILLED := "the match has not filled"
+const REASONS := {UNFILLED: "unfilled", "another connection has taken this seat": "replaced"}
 
 var room_id := ""
 var player_id := ""
 var token := ""
+# See `call_keys` of the context.
+var call_key := ""
 # The connection that has the seat.
 var link: _Link
 var views: _Views
@@ -60,6 +63,8 @@ var _probe: _ServerProbe
 var _first_state: _Countdown
 var _farewell: _Farewell
 var _is_leaving := false
+# Whether the leave takes back the call, since the game has not got the room yet.
+var _cancels := false
 var _is_polling := false
 var _connected_at := 0.0
 # How many connections in a row were short-lived.
@@ -81,6 +86,9 @@ func _init(context: _Context, call_name := "", input := {}) -> void:
 	if input.get("playerData") != null:
 		_remembered.playerData = input.playerData
 	_search = _Search.new(context, call_name, input.merged(CAPABILITIES), context.timeout_ms)
+	if "roomType" in input and "roomKey" not in input:
+		call_key = str([input.roomType, input.get("private", false), input.get("metadata")])
+		_search.call_key = call_key
 
 
 func poll() -> void:
@@ -135,6 +143,7 @@ func stop() -> void:
 	if _is_leaving or is_finished:
 		return
 	_is_leaving = true
+	_cancels = not is_settled
 	if room_id:
 		ended.emit(room_id, null)
 	if not is_settled:
@@ -147,6 +156,11 @@ func _release() -> void:
 	if _search:
 		_search.stop()
 		_search = null
+	_context.call_keys.erase(get_instance_id())
+	var is_over := _has_ended or (error != null and not error.is_temporary())
+	var is_heard := _farewell != null and _farewell.is_heard()
+	if _is_leaving and token and not (_cancels or is_over or is_heard):
+		_context.left_unheard.emit(token)
 	var unconfirmed := _disconnect()
 	unconfirmed.append_array(_outbox.give_up())
 	if room_id:
@@ -192,6 +206,7 @@ func _on_seated(seated: _Link, response: Dictionary) -> void:
 	room_id = response.roomId
 	player_id = response.playerId
 	token = response.sessionToken
+	_context.call_keys[get_instance_id()] = call_key
 	_connected_at = _context.now_ms()
 	_has_ended = response.get("ended", false)
 	link.echoed.connect(_acknowledge)
@@ -275,7 +290,7 @@ func _receive_message(message: Dictionary) -> void:
 			inbox.report(report.get("message", ""), report.get("code", "INVALID_REQUEST"))
 		"$left":
 			var notice: Dictionary = message.data
-			var reason := "unfilled" if notice.reason == UNFILLED else ""
+			var reason: String = REASONS.get(notice.reason, "")
 			if notice.get("canReconnect"):
 				_reconnect(RoomraftError.new("REMOVED", notice.reason, reason))
 			else:
@@ -298,7 +313,6 @@ func _reconnect(cause: RoomraftError, target := "") -> void:
 	if "playerData" in _remembered:
 		input["playerData"] = _remembered.playerData
 	_search = _Search.new(_context, call_name, input.merged(CAPABILITIES), RECONNECT_TIMEOUT_MS)
-	_search.logs_in = token.is_empty()
 	_search.failed_before = _relayed_past
 	_search.urls = _urls_after_loss(target)
 	if link.heartbeat.is_silent:
@@ -331,7 +345,7 @@ func _poll_leave() -> void:
 	if is_finished or not _requests.is_idle() or (not room_id and _search.may_have_seat()):
 		return
 	if link and _farewell == null:
-		_farewell = _Farewell.new(_context, link)
+		_farewell = _Farewell.new(_context, link, _cancels)
 	if link == null or _farewell.is_over():
 		finish(null)
 

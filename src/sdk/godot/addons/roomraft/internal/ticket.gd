@@ -25,6 +25,8 @@ var _options: Dictionary
 var _has_begun := false
 # Proves to the next server how long the player has waited.
 var _resume := ""
+# Whether it asks for the seat that the login has. One found after a wait would be another device's.
+var _returns := true
 var _search: _Search
 var _link: _Link
 var _match := {}
@@ -96,7 +98,7 @@ func _begin() -> void:
 # The seat of an equal search may be held or taken already.
 func _take_over(rival: _Ticket) -> void:
 	for field: String in [
-		"seat", "team", "_resume", "_search", "_link", "_match", "_lingers_until"
+		"seat", "team", "_resume", "_returns", "_search", "_link", "_match", "_lingers_until"
 	]:
 		set(field, rival.get(field))
 	rival.seat = null
@@ -130,6 +132,7 @@ func _enter(timeout_ms: float, delay_ms: float) -> void:
 		input["formerRooms"] = _context.past_matches.room_ids
 	_search = _Search.new(_context, "FindMatch", input, timeout_ms)
 	_search.delay_ms = delay_ms
+	_search.call_key = queue if _returns else ""
 
 
 func _poll_search() -> void:
@@ -148,6 +151,7 @@ func _on_message(message_name: String, data: Variant) -> void:
 		var notice: Dictionary = data
 		finish(RoomraftError.new(notice.code, notice.message, notice.get("reason", "")))
 	elif message_name == "$waiting":
+		_returns = false
 		var status := _Fields.from_protocol(data)
 		_resume = status.get("resume", _resume)
 		status.erase("resume")
@@ -160,6 +164,7 @@ func _join() -> void:
 		input["playerData"] = _options.playerData
 	team = _match.get("team", 0)
 	seat = _Seat.new(_context, "JoinRoom", input)
+	seat.call_key = queue
 	seat.ended.connect(_context.past_matches.on_ended.bind(queue, _resume))
 	_lingers_until = _context.now_ms() + LINGER_MS
 
@@ -181,6 +186,7 @@ func _on_joined() -> void:
 	if cause and (cause.code == "NOT_FOUND" or cause.is_temporary()):
 		seat = null
 		_match = {}
+		_returns = _returns and cause.is_temporary()
 		_enter(REQUEUE_TIMEOUT_MS, _context.backoff_ms(SEAT_LOST_OUTAGE_MS))
 		return
 	_context.past_matches.add(_match.roomId)

@@ -1,0 +1,82 @@
+//! Gives a player who joins again the seat that it has. The seat gets a new token, so the latest call has it for good.
+
+use std::sync::Arc;
+
+use crate::{
+    model::{KeptLogin, SeatId, TokenHash},
+    protocol::REPLACED,
+    room::{
+        JoinError, LastView, Player, SessionToken, Way,
+        actor::{PlayerJoin, RoomActor, SeatEntry},
+        endings::{Endings, PlayerEnding},
+        error::session_over,
+        output::{packets::left_message, recent::RecentPacket},
+    },
+};
+
+impl RoomActor {
+    /// Returns the join if its player is new to the room.
+    pub(super) async fn unless_seated(&mut self, join: PlayerJoin, way: Way) -> Option<PlayerJoin> {
+        let Some(seated) = self.core().player(&join.player_id).filter(|_| way != Way::Watch) else { return Some(join) };
+        if way == Way::Token && seated.session_token().is_none() {
+            // A crash has undone the player's leave and its next join, and nobody has returned to the former seat.
+            self.remove(&join.player_id, "joined again").await;
+            return Some(join);
+        }
+        self.core().applicants.lock().remove(&join.entry.seat_id);
+        if way == Way::Token && join.entry.connection.arrival().remembers {
+            // A crash has undone this device's join, and another one has joined since.
+            self.turn_away(join.entry, way, session_over());
+        } else {
+            self.return_to_seat(join).await;
+        }
+        None
+    }
+
+    /// Also frees the seat that the join has taken or reserved.
+    pub(in crate::room::actor) async fn return_to_seat(&mut self, PlayerJoin { player_id, entry, .. }: PlayerJoin) {
+        let core = self.core();
+        // Only a token has given such a connection this id, and that is the key to one seat.
+        let may_return = |player: &Player| {
+            entry.connection.login() != KeptLogin::Anonymous || !matches!(player.kept_login(), KeptLogin::User { .. })
+        };
+        let Some(player) = core.player(&player_id).filter(may_return) else {
+            let _ = entry.reply.send(Err(session_over()));
+            return;
+        };
+        let is_spare =
+            core.player_on_seat(entry.seat_id).is_none() && !core.applicants.lock().contains_key(&entry.seat_id);
+        if is_spare && entry.seat_id != SeatId::OWN {
+            self.release(entry.seat_id, 0);
+        }
+        let seat_id = player.seat_id();
+        let adapter = Arc::clone(&self.shared.adapter);
+        if adapter.with_new_seat_rules().await.is_some() {
+            self.ask_reconnect(SeatEntry { seat_id, token: SessionToken::random(seat_id), ..entry }, true);
+        } else if let Some((_, token)) = player.session_token().as_deref().and_then(SessionToken::parse) {
+            self.ask_reconnect(SeatEntry { seat_id, token, ..entry }, false);
+        } else if self.core().is_locked() {
+            let _ = entry.reply.send(Err(session_over()));
+        } else {
+            // After a restore only the player's client knows the token. The next attempt gets a new seat.
+            self.remove(&player_id, "joined again").await;
+            let _ = entry.reply.send(Err(JoinError::Unavailable("the seat is being freed: try again".to_owned())));
+        }
+    }
+
+    /// Tells a device that returns with the seat's former token that it was replaced.
+    pub(super) fn end_former_token(&self, player: &Player, token: TokenHash) {
+        let mut endings = Endings::new(self.core(), LastView::default());
+        endings.players.push(PlayerEnding {
+            player_id: player.id().clone(),
+            seat_id: player.seat_id(),
+            token,
+            connection: None,
+            own: None,
+            recent: Some(RecentPacket::default()),
+            rollback: None,
+            left: left_message(player.room_id(), REPLACED, false),
+        });
+        endings.keep(&self.shared, self.core());
+    }
+}
