@@ -5,8 +5,8 @@ import { Cluster } from "./support/cluster.mjs"
 import { cpuTime, each, median, range } from "./support/work.mjs"
 
 const GAMES = [
-  { name: "400 turn-based rooms", rooms: 400, tickRate: 0 },
-  { name: "60 ticking rooms", rooms: 60, tickRate: 20 },
+  { name: "400 turn-based rooms", rooms: 400, script: "counter.js" },
+  { name: "60 ticking rooms", rooms: 60, script: "pieces.js,tick_rate=20" },
 ]
 const TURNS = 3
 const WARM_MS = 2500
@@ -18,8 +18,8 @@ function writtenBytes(pid) {
 }
 
 /** Each room has one player, who moves once a second. @param {string} binary @param {(typeof GAMES)[number]} game */
-async function measure(binary, { rooms, tickRate }) {
-  const room = `game=${import.meta.dirname}/rooms/pieces.js,tick_rate=${tickRate}`
+async function measure(binary, { rooms, script }) {
+  const room = `game=${import.meta.dirname}/rooms/${script}`
   using cluster = await Cluster.start(binary, { rooms: [room] })
   using timers = new DisposableStack()
   await each(rooms, 20, async () => {
