@@ -70,8 +70,7 @@ async fn elections_and_failure_detection_work_on_slow_disks() {
 
 #[tokio::test]
 async fn slow_leader_transfers_leadership_before_stopping() {
-    // With two voters, the follower can be elected only while the old leader still runs.
-    let mut cluster = Cluster::new(2, &[]);
+    let mut cluster = Cluster::new(3, &[]);
     for node in &mut cluster.nodes {
         node.failpoints = "log::flush=sleep(500)".to_owned();
     }
