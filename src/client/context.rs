@@ -43,7 +43,8 @@ impl std::fmt::Debug for Memory {
 
 impl Context {
     pub(super) fn new(network: Arc<dyn Network>, addresses: AddressBook, config: ClientConfig, handle: Handle) -> Self {
-        let memory = Memory { addresses, handshake: Duration::ZERO, login: None, own_seats: OwnSeats::default() };
+        let own_seats = OwnSeats::new(network.random());
+        let memory = Memory { addresses, handshake: Duration::ZERO, login: None, own_seats };
         let memory = Arc::new(Mutex::new(memory));
         Self { network, config: Arc::new(config.capped()), roots: Arc::default(), handle, memory }
     }

@@ -9,6 +9,8 @@ use std::{
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
+use crate::protocol::{ATTEMPT, LEFT_SEATS};
+
 /// How long a call waits for the earlier leaves.
 pub(super) const LEAVES_WAIT: Duration = Duration::from_secs(3);
 
@@ -23,16 +25,34 @@ pub(super) struct OwnSeats {
     /// The key of each seat's call.
     calls: Vec<Weak<str>>,
     leaves: Vec<Weak<Mutex<Waiters>>>,
+    /// A random id, and the number of the last call for a seat.
+    attempt: [u64; 2],
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
+    token: String,
     pub(super) leave: Option<Waker>,
     pub(super) calls: Vec<Waker>,
     pub(super) has_new_call: bool,
 }
 
 impl OwnSeats {
+    /// `random` is between 0 and 1.
+    pub(super) fn new(random: f64) -> Self {
+        Self { attempt: [random.to_bits() & u64::from(u32::MAX), 0], ..Self::default() }
+    }
+
+    /// Tells a room which of this client's calls is the latest, and which seats it has left.
+    pub(super) fn describe(&mut self, input: &mut Value) {
+        self.attempt[1] += 1;
+        input[ATTEMPT] = json!(self.attempt);
+        if self.has_leaves() {
+            let leaves = self.leaves.iter().filter_map(Weak::upgrade);
+            input[LEFT_SEATS] = leaves.map(|leave| leave.lock().token.clone()).collect();
+        }
+    }
+
     /// Counts a seat for as long as the result lives.
     pub(super) fn add(&mut self, key: &str) -> Arc<str> {
         let key = Arc::from(key);
@@ -42,8 +62,8 @@ impl OwnSeats {
     }
 
     /// Counts a leave for as long as the result lives.
-    pub(super) fn add_leave(&mut self) -> Arc<Mutex<Waiters>> {
-        let waiters = Arc::default();
+    pub(super) fn add_leave(&mut self, token: &str) -> Arc<Mutex<Waiters>> {
+        let waiters = Arc::new(Mutex::new(Waiters { token: token.to_owned(), ..Waiters::default() }));
         self.leaves.retain(|other| other.strong_count() > 0);
         self.leaves.push(Arc::downgrade(&waiters));
         waiters

@@ -340,10 +340,13 @@ impl Search {
         }
     }
 
-    fn ask(&mut self, input: Value, turn: &Turn<'_>) -> Option<News> {
+    fn ask(&mut self, mut input: Value, turn: &Turn<'_>) -> Option<News> {
         let Some(name) = self.goal.name else { return self.found(Value::Null) };
         self.has_accepted = !input[RELAY_OFFER].is_null();
         self.awaited = input[UNREACHABLE].as_str().filter(|_| !self.has_accepted).map(str::to_owned);
+        if matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM) {
+            turn.context.memory.lock().own_seats.describe(&mut input);
+        }
         let answer = self.link.as_mut()?.call(name, input);
         self.stage = Stage::Asking(answer, Countdown::new(turn.context.config.call_timeout));
         None

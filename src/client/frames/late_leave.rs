@@ -29,7 +29,7 @@ impl LateLeave {
     pub(super) fn start(token: &str, turn: &Turn<'_>) -> Self {
         let call = resume_call(token, Login::Tried, turn.context);
         let search = Search::new(call, turn.context.config.reconnect_deadline, turn);
-        let waiters = turn.context.memory.lock().own_seats.add_leave();
+        let waiters = turn.context.memory.lock().own_seats.add_leave(token);
         Self { search, asked: None, waiters: Some(waiters) }
     }
 

@@ -334,8 +334,7 @@ impl Caller {
             .then(|| extras.player_data_order.write(player_data).ok())
             .flatten()
             .map(Into::into);
-        let EntryExtras { counts, remembers, last_send, .. } = *extras;
-        self.connection.set_arrival(Arrival { counts, remembers, last_send, player_data, ..Arrival::default() });
+        self.connection.set_arrival(Arrival { player_data, ..extras.arrival.clone() });
         self.connection.set_reads_list_shifts(extras.list_shifts);
         self.connection.reset_sends();
     }

@@ -7,14 +7,18 @@ use crate::{
     gateway::{DuplicateJoinPolicy, User},
     model::{InternalName, Names, PlayerId, Preferences, Public, ServerEpoch},
     protocol::{
-        AuthenticateInput, CANCELS, COUNTS, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput,
-        LAST_SEND, ListRoomsInput, PLAYER_DATA, Packet, PacketError, PlayerInput, REMEMBERS, RETURNS, ROOM_KEY,
-        ReconnectRoomInput, RequestId, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, call_id, is_message,
-        lenient, message, normalize_names, not_handled, resolve_create, resolve_room_key, split_send_number, step_data,
-        take_relay_offer,
+        ATTEMPT, AuthenticateInput, CANCELS, COUNTS, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput,
+        JoinRoomInput, LAST_SEND, LEFT_SEATS, ListRoomsInput, PLAYER_DATA, Packet, PacketError, PlayerInput, REMEMBERS,
+        RETURNS, ROOM_KEY, ReconnectRoomInput, RequestId, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call,
+        call_id, is_message, lenient, message, normalize_names, not_handled, resolve_create, resolve_room_key,
+        split_send_number, step_data, take_relay_offer,
     },
+    room::{Arrival, SessionToken},
     util::key_order::KeyOrder,
 };
+
+/// More leaves than a client has under way.
+const LEFT_SEATS_MAX: usize = 32;
 
 /// The action to take for an incoming packet.
 #[derive(Debug, Clone, PartialEq)]
@@ -83,7 +87,6 @@ pub(in crate::gateway) enum Call {
 
 /// The fields of `JoinRoom` and `ReconnectRoom` that are read leniently, before their input.
 #[derive(Debug, Clone, Default, PartialEq)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a field of the protocol")]
 pub(in crate::gateway) struct EntryExtras {
     /// The offer to relay that the client accepts.
     pub(in crate::gateway) offer: Option<ServerEpoch>,
@@ -91,9 +94,8 @@ pub(in crate::gateway) struct EntryExtras {
     pub(in crate::gateway) creates: bool,
     pub(in crate::gateway) returns: Option<bool>,
     pub(in crate::gateway) list_shifts: bool,
-    pub(in crate::gateway) counts: bool,
-    pub(in crate::gateway) remembers: bool,
-    pub(in crate::gateway) last_send: u64,
+    /// Without its `player_data`.
+    pub(in crate::gateway) arrival: Arrival,
     /// That of a `ReconnectRoom`.
     pub(in crate::gateway) player_data: Value,
     pub(in crate::gateway) player_data_order: KeyOrder,
@@ -104,20 +106,31 @@ impl EntryExtras {
     fn take(input: &mut Value, is_reconnect: bool) -> Self {
         let offer = take_relay_offer(input);
         let creates = !is_reconnect && resolve_create(input);
-        let mut take = |name| input.as_object_mut().and_then(|fields| fields.remove(name)).unwrap_or_default();
+        let mut take = |name| take_field(input, name);
+        let left: Vec<String> = lenient::read(&mut take(LEFT_SEATS)).unwrap_or_default();
+        let left = left.iter().take(LEFT_SEATS_MAX).filter_map(|token| SessionToken::parse(token));
         Self {
             offer,
             creates,
             returns: take(RETURNS).as_bool(),
             list_shifts: take(WANTS_LIST_SHIFTS) == true,
-            counts: take(COUNTS) == true,
-            remembers: is_reconnect && take(REMEMBERS) == true,
-            last_send: lenient::read(&mut take(LAST_SEND)).unwrap_or(0),
+            arrival: Arrival {
+                counts: take(COUNTS) == true,
+                remembers: is_reconnect && take(REMEMBERS) == true,
+                last_send: lenient::read(&mut take(LAST_SEND)).unwrap_or(0),
+                attempt: lenient::read(&mut take(ATTEMPT)).ok(),
+                left: left.map(|(_, token)| token.seat_id()).collect(),
+                ..Arrival::default()
+            },
             player_data: if is_reconnect { take(PLAYER_DATA) } else { Value::Null },
             player_data_order: KeyOrder::Unknown,
             options_order: KeyOrder::Unknown,
         }
     }
+}
+
+fn take_field(input: &mut Value, name: &str) -> Value {
+    input.as_object_mut().and_then(|fields| fields.remove(name)).unwrap_or_default()
 }
 
 /// Classifies the packets of one connection, and counts malformed ones.
@@ -203,17 +216,15 @@ fn step(text: &[u8]) -> Option<Call> {
 }
 
 fn parse_call(packet: &[u8], id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
-    let fields = input
-        .as_object_mut()
-        .filter(|_| matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM | call::WATCH_ROOMS | call::FIND_MATCH));
-    let wants_addresses = fields.and_then(|fields| fields.remove(WANTS_ADDRESSES)) == Some(Value::Bool(true));
-    let wants_reason = input.as_object_mut().and_then(|fields| fields.remove(WANTS_REASONS)) == Some(Value::Bool(true));
+    let wants_addresses = matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM | call::WATCH_ROOMS | call::FIND_MATCH)
+        && take_field(&mut input, WANTS_ADDRESSES) == true;
+    let wants_reason = take_field(&mut input, WANTS_REASONS) == true;
     let key = input.as_object_mut().filter(|_| name == call::JOIN_ROOM).and_then(|fields| fields.remove(ROOM_KEY));
     let is_entry = matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM);
     let mut extras =
         if is_entry { EntryExtras::take(&mut input, name == call::RECONNECT_ROOM) } else { EntryExtras::default() };
-    let [returns, cancels] = [RETURNS, CANCELS]
-        .map(|flag| input.as_object_mut().and_then(|fields| fields.remove(flag)) == Some(Value::Bool(true)));
+    let returns = name == call::FIND_MATCH && take_field(&mut input, RETURNS) == true;
+    let cancels = name == call::LEAVE_ROOM && take_field(&mut input, CANCELS) == true;
     let id = CallId { id, unknown_fields: normalize_names(name, &mut input), wants_reason };
     let order_of = |field: &str, value: &Value| {
         if KeyOrder::matters_for(value) {

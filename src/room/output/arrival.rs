@@ -5,7 +5,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::util::key_order::{KeyOrder, Ordered};
+use crate::{
+    model::SeatId,
+    util::key_order::{KeyOrder, Ordered},
+};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
@@ -18,12 +21,25 @@ pub(crate) struct Arrival {
     pub(crate) last_send: u64,
     /// The JSON of its `playerData`, for a spectator, or in case a rollback has undone its join.
     pub(crate) player_data: Option<Arc<str>>,
+    pub(crate) attempt: Option<Attempt>,
+    /// The seats that it has left, although their rooms may not know that yet.
+    pub(crate) left: Vec<SeatId>,
     /// Whether its gateway asks for it, perhaps on a line that the client has given up.
     #[serde(skip)]
     pub(crate) is_automatic: bool,
     /// Whether its call has led to a seat that its player had before.
     #[serde(skip)]
     pub(crate) has_returned: bool,
+}
+
+/// A client's random id, and the number of its call. A slow server can deliver a call after the next one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Attempt(u64, u64);
+
+impl Attempt {
+    pub(crate) fn replaces(self, other: Self) -> bool {
+        self.0 == other.0 && self.1 > other.1
+    }
 }
 
 impl Arrival {

@@ -68,6 +68,31 @@ pub(super) async fn call_by_type_returns_to_the_seat_or_avoids_its_room(fixture:
     assert_eq!(laptop.room_id, phone.room_id);
 }
 
+pub(super) async fn delayed_call_does_not_take_the_seat_from_its_clients_next_one(fixture: &Fixture, route: Route) {
+    let (room, mut ada, _ben) = fixture.room_of_two(DUEL, route).await;
+    let token = ada.token.clone();
+    let call = |attempt| json!({ "sessionToken": token, "roomId": room.id(), "attempt": attempt });
+    ada.enter("ReconnectRoom", call([7, 2])).await.expect("its seat");
+    for name in ["ReconnectRoom", "JoinRoom"] {
+        let mut given_up = fixture.login(&ada.name, Route::Redirected).await;
+        assert_eq!(given_up.enter(name, call([7, 1])).await.expect_err("it is outdated").code(), "UNAVAILABLE");
+    }
+    ada.assert_plays().await;
+    let mut other_client = fixture.login(&ada.name, route).await;
+    other_client.enter("ReconnectRoom", call([8, 1])).await.expect("the seat");
+}
+
+pub(super) async fn join_does_not_return_to_a_seat_that_its_client_has_left(fixture: &Fixture, route: Route) {
+    let (room, ada, _ben) = fixture.room_of_two(DUEL, route).await;
+    let seat = || room.player(&ada.name.parse().expect("a valid id")).expect("a player").seat_id();
+    let former = seat();
+    let mut again = fixture.login(&ada.name, route).await;
+    let call = json!({ "roomId": room.id(), "left": [ada.token] });
+    until("a seat", async || again.enter("JoinRoom", call.clone()).await).await;
+    assert_ne!(seat(), former);
+    assert_eq!(fixture.seats_taken(&room).await, 2);
+}
+
 pub(super) async fn former_token_is_told_that_it_was_replaced(fixture: &Fixture, route: Route) {
     let (room, phone, _ben) = fixture.room_of_two(DUEL, route).await;
     phone.player.cut();

@@ -139,7 +139,7 @@ impl Tab {
     }
 
     /// Sends a request for a seat, and follows a redirect.
-    async fn enter(&mut self, request: &str, mut input: Value) -> Result<(), CallError> {
+    pub(super) async fn enter(&mut self, request: &str, mut input: Value) -> Result<(), CallError> {
         input["reservations"] = json!(self.route == Route::Redirected);
         let mut response = self.player.call(request, input.clone()).await?;
         if let Some(address) = response["redirect"].as_str() {

@@ -49,6 +49,8 @@ cases! {
         rejoining_the_same_room_takes_no_extra_seat,
         call_by_type_returns_to_the_seat_or_avoids_its_room,
         former_token_is_told_that_it_was_replaced,
+        delayed_call_does_not_take_the_seat_from_its_clients_next_one,
+        join_does_not_return_to_a_seat_that_its_client_has_left,
         join_elsewhere_ends_no_seat,
         cancelled_join_keeps_only_a_seat_that_the_player_had,
         reloaded_page_rejoins_a_full_or_locked_room,

@@ -51,12 +51,16 @@ impl RoomActor {
     /// The room keeps running meanwhile.
     pub(in crate::room::actor) fn ask_reconnect(&mut self, entry: SeatEntry, replaces: bool) {
         let seat_id = entry.seat_id;
-        if self.core().applicants.lock().contains_key(&seat_id) || !self.absent.returning.insert(seat_id) {
+        let present = self.core().player_on_seat(seat_id);
+        if present.as_ref().is_some_and(|player| player.has_newer_connection_than(&entry.connection))
+            || self.core().applicants.lock().contains_key(&seat_id)
+            || !self.absent.returning.insert(seat_id)
+        {
             let busy = "this session is being resumed by another connection: try again".to_owned();
             let _ = entry.reply.send(Err(JoinError::Unavailable(busy)));
             return;
         }
-        let was_here = self.core().player_on_seat(seat_id).is_some();
+        let was_here = present.is_some();
         let confirmation = SeatConfirmation { room: self.core().room_epoch(), seat_id, token: entry.token.hash() };
         let shared = std::sync::Arc::clone(&self.shared);
         self.work.push(Box::pin(async move {
@@ -89,8 +93,10 @@ impl RoomActor {
                 }
                 self.resume(player, entry).await;
             }
-            (Ok(_), Some(player)) if let Some(problem) = why_outdated(&player, &entry.connection) => {
-                let _ = entry.reply.send(Err(JoinError::Unavailable(problem.to_owned())));
+            (Ok(_), Some(player))
+                if entry.connection.is_closed() && player.connection().is_some_and(|present| !present.is_closed()) =>
+            {
+                let _ = entry.reply.send(Err(JoinError::Unavailable("the connection has ended".to_owned())));
             }
             (Ok(_), Some(player)) => self.resume(player, entry).await,
             // The seat is reserved, or the player joined after the last snapshot and is missing from the restored room.
@@ -240,12 +246,4 @@ impl RoomActor {
             self.check(Err(error)).await;
         }
     }
-}
-
-/// Why a reconnect must not replace the player's connection.
-fn why_outdated(player: &Player, new: &Connection) -> Option<&'static str> {
-    if new.is_closed() && player.connection().is_some_and(|present| !present.is_closed()) {
-        return Some("the connection has ended");
-    }
-    player.has_newer_connection_than(new).then_some("the player has a newer connection")
 }

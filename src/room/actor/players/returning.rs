@@ -18,13 +18,14 @@ impl RoomActor {
     /// Returns the join if its player is new to the room.
     pub(super) async fn unless_seated(&mut self, join: PlayerJoin, way: Way) -> Option<PlayerJoin> {
         let Some(seated) = self.core().player(&join.player_id).filter(|_| way != Way::Watch) else { return Some(join) };
-        if way == Way::Token && seated.session_token().is_none() {
+        let is_undone = way == Way::Token && join.entry.connection.arrival().remembers;
+        if is_undone && seated.session_token().is_none() {
             // A crash has undone the player's leave and its next join, and nobody has returned to the former seat.
             self.remove(&join.player_id, "joined again").await;
             return Some(join);
         }
         self.core().applicants.lock().remove(&join.entry.seat_id);
-        if way == Way::Token && join.entry.connection.arrival().remembers {
+        if is_undone {
             // A crash has undone this device's join, and another one has joined since.
             self.turn_away(join.entry, way, session_over());
         } else {
@@ -51,17 +52,20 @@ impl RoomActor {
         }
         let seat_id = player.seat_id();
         let adapter = Arc::clone(&self.shared.adapter);
-        if adapter.with_new_seat_rules().await.is_some() {
-            self.ask_reconnect(SeatEntry { seat_id, token: SessionToken::random(seat_id), ..entry }, true);
+        let reason = if entry.connection.arrival().left.contains(&seat_id) {
+            "left"
+        } else if adapter.with_new_seat_rules().await.is_some() {
+            return self.ask_reconnect(SeatEntry { seat_id, token: SessionToken::random(seat_id), ..entry }, true);
         } else if let Some((_, token)) = player.session_token().as_deref().and_then(SessionToken::parse) {
-            self.ask_reconnect(SeatEntry { seat_id, token, ..entry }, false);
+            return self.ask_reconnect(SeatEntry { seat_id, token, ..entry }, false);
         } else if self.core().is_locked() {
-            let _ = entry.reply.send(Err(session_over()));
+            return drop(entry.reply.send(Err(session_over())));
         } else {
-            // After a restore only the player's client knows the token. The next attempt gets a new seat.
-            self.remove(&player_id, "joined again").await;
-            let _ = entry.reply.send(Err(JoinError::Unavailable("the seat is being freed: try again".to_owned())));
-        }
+            // After a restore only the player's client knows the token.
+            "joined again"
+        };
+        self.remove(&player_id, reason).await;
+        let _ = entry.reply.send(Err(JoinError::Unavailable("the seat is being freed: try again".to_owned())));
     }
 
     /// Tells a device that returns with the seat's former token that it was replaced.

@@ -48,6 +48,7 @@ export { showStatus } from "./status_bar.js"
  * @property {Probe} [probe]
  * @property {PastMatches} pastMatches
  * @property {(token: string) => void} leaveLater Frees a seat whose leave no server has heard.
+ * @property {() => object} describeAttempt Tells a room which call is the latest, and which seats this client has left.
  * @property {Set<Ticket>} [singleSearches] The running searches, with the option `singleSearch`.
  */
 
@@ -77,8 +78,10 @@ export class Client {
   #ignoresUser
   /** @type {Map<object, string>} The rooms that this client is in, each with its call. */
   #calls = new Map()
-  /** @type {Map<Search, Promise<unknown>>} The leaves that no server has heard yet. */
+  /** @type {Map<string, { search: Search, over: Promise<unknown> }>} The leaves that no server has heard yet, by token. */
   #leaves = new Map()
+  #id = Math.floor(Math.random() * 2 ** 32)
+  #attempts = 0
 
   /** @param {string | readonly string[]} addresses @param {ClientOptions} options */
   constructor(addresses, options = {}) {
@@ -100,7 +103,8 @@ export class Client {
     const capabilities = { ...CAPABILITIES, listShifts: listShifts ? true : undefined }
     const states = { immutableState: immutableState || freezeState, freezeState, keepMessages, capabilities }
     const connections = { Socket, token: this.#login.token, addresses: book, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe }
-    this.#config = { ...connections, ...states, ...queues, leaveLater: (seat) => this.#leaveLater(seat) }
+    const describeAttempt = () => ({ attempt: [this.#id, ++this.#attempts], left: this.#leaves.size ? Array.from(this.#leaves.keys()) : undefined })
+    this.#config = { ...connections, ...states, ...queues, describeAttempt, leaveLater: (seat) => this.#leaveLater(seat) }
   }
 
   get [Symbol.toStringTag]() {
@@ -214,10 +218,7 @@ export class Client {
    */
   async #take(call, ask, options) {
     const { addresses: book, timeoutMs } = this.#config
-    if (this.#leaves.size) {
-      for (const search of this.#leaves.keys()) search.wake()
-      await within(LEAVES_WAIT_MS, Promise.all(this.#leaves.values()))
-    }
+    if (this.#leaves.size) await within(LEAVES_WAIT_MS, Promise.all(Array.from(this.#leaves.values(), ({ search, over }) => (search.wake(), over))))
     const key = JSON.stringify(call)
     const enter = () => ask(!options.newSeat && !this.#leaves.size && !Array.from(this.#calls.values()).includes(key))
     const resume = async (/** @type {KeptSeat} */ seat) => {
@@ -240,7 +241,7 @@ export class Client {
     const found = search.run({ name: "ReconnectRoom", input: { sessionToken, ...capabilities } }, addresses.ordered(), LATE_LEAVE_TIMEOUT_MS)
     const delivery = found.then(({ link }) => link.request("LeaveRoom", {}).finally(() => link.close()))
     this.#keptSeats?.onLateLeave(sessionToken, delivery)
-    this.#leaves.set(search, delivery.catch(() => {}).then(() => this.#leaves.delete(search)))
+    this.#leaves.set(sessionToken, { search, over: delivery.catch(() => {}).then(() => this.#leaves.delete(sessionToken)) })
   }
 
   /** @param {string} name @param {object} input */

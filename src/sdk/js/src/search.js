@@ -229,7 +229,8 @@ export class Search {
   async #ask(link, { name, input }) {
     this.#hasAccepted = Boolean(input.relay)
     this.#awaited = input.relay ? undefined : input.unreachable
-    const response = await link.request(name, input)
+    const isForSeat = name === "JoinRoom" || name === "ReconnectRoom"
+    const response = await link.request(name, isForSeat ? { ...input, ...this.#config.describeAttempt() } : input)
     // The offer changes when its server restarts, whose address may have failed only because it was dead.
     if (response.relay) this.#offered = `${response.redirect} ${response.relay}`
     return response

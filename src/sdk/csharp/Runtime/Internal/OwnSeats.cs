@@ -1,5 +1,6 @@
 namespace Roomraft.Internal
 {
+    using System;
     using System.Collections.Generic;
     using System.Linq;
     using System.Threading.Tasks;
@@ -13,8 +14,11 @@ namespace Roomraft.Internal
         /// <summary>The key of each seat's call.</summary>
         public readonly Dictionary<Seat, string> Calls = new Dictionary<Seat, string>();
         readonly Context _context;
-        readonly List<Search> _leaves = new List<Search>();
+        /// <summary>The session token of each.</summary>
+        readonly Dictionary<Search, string> _leaves = new Dictionary<Search, string>();
         readonly List<Promise<bool>> _waiting = new List<Promise<bool>>();
+        readonly long _id = (uint)Guid.NewGuid().GetHashCode();
+        long _attempts;
         bool _isClosed;
 
         public OwnSeats(Context context)
@@ -29,19 +33,23 @@ namespace Roomraft.Internal
             {
                 var over = new Promise<bool>(_context.Loop);
                 _waiting.Add(over);
-                foreach (var search in _leaves.ToArray()) search.EndBackoff();
+                foreach (var search in _leaves.Keys.ToArray()) search.EndBackoff();
                 using (_context.Loop.After(LeavesWaitMs, () => over.Resolve(true))) await over.Task;
                 _waiting.Remove(over);
             }
             return _leaves.Count == 0 && !Calls.ContainsValue(key);
         }
 
+        /// <summary>Tells a room which of this client's calls is the latest, and which seats it has left.</summary>
+        public JsonValue Describe(JsonValue input) =>
+            input.With("attempt", new[] { _id, ++_attempts }).With("left", _leaves.Count > 0 ? _leaves.Values.ToArray() : null);
+
         /// <summary>Frees a seat whose leave no server has heard.</summary>
         public async void LeaveLater(string token)
         {
             if (_isClosed) return;
             var search = new Search(_context);
-            _leaves.Add(search);
+            _leaves.Add(search, token);
             try
             {
                 await search.Run(Call.Reconnect(token), _context.Addresses.Ordered(), Seat.ReconnectTimeoutMs);
@@ -59,7 +67,7 @@ namespace Roomraft.Internal
         public void Close()
         {
             _isClosed = true;
-            foreach (var search in _leaves.ToArray()) search.Stop();
+            foreach (var search in _leaves.Keys.ToArray()) search.Stop();
         }
     }
 }

@@ -309,6 +309,7 @@ namespace Roomraft.Internal
         {
             _hasAccepted = input["relay"].StringOrNull != null;
             _awaited = _hasAccepted ? null : input["unreachable"].StringOrNull;
+            if (name == "JoinRoom" || name == "ReconnectRoom") input = _context.OwnSeats.Describe(input);
             var response = await Link.Request(name, input);
             // The offer changes when its server restarts, whose address may have failed only because it was dead.
             var offer = response["relay"].StringOrNull;

@@ -38,11 +38,13 @@ var handshake_ms := 0.0
 var tickets: Array[WeakRef] = []
 # For each seat, a text that is the same for calls that would return to it.
 var call_keys := {}
-# Of the leaves that no server has heard yet.
-var leave_count := 0
+# The session tokens of the leaves that no server has heard yet.
+var left_tokens: Array[String] = []
 # Each with its deadline. A socket that is dropped at once may lose its last packets.
 var closing_sockets := {}
 
+var _id := Crypto.new().generate_random_bytes(4).decode_u32(0)
+var _attempts := 0
 var _awake_ms := 0.0
 var _looked_at := 0.0
 
@@ -61,7 +63,15 @@ func awake_ms() -> float:
 
 # Whether a call should get the seat that its login has.
 func may_return(call_key: String) -> bool:
-	return leave_count == 0 and call_key not in call_keys.values()
+	return left_tokens.is_empty() and call_key not in call_keys.values()
+
+
+# Tells a room which of this client's calls is the latest, and which seats it has left.
+func describe_attempt(input: Dictionary) -> void:
+	_attempts += 1
+	input["attempt"] = [_id, _attempts]
+	if left_tokens:
+		input["left"] = left_tokens.duplicate()
 
 
 # For one handshake or request.

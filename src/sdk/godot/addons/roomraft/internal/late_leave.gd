@@ -7,15 +7,17 @@ const _Search := preload("search.gd")
 const _Seat := preload("seat.gd")
 
 var _context: _Context
+var _token: String
 var _search: _Search
 var _farewell: _Farewell
 
 
 func _init(context: _Context, token: String) -> void:
 	_context = context
+	_token = token
 	var input := {"sessionToken": token}.merged(_Seat.CAPABILITIES)
 	_search = _Search.new(context, "ReconnectRoom", input, _Seat.RECONNECT_TIMEOUT_MS)
-	context.leave_count += 1
+	context.left_tokens.append(token)
 
 
 func poll() -> void:
@@ -31,7 +33,7 @@ func poll() -> void:
 
 
 func _release() -> void:
-	_context.leave_count -= 1
+	_context.left_tokens.erase(_token)
 	_search.stop()
 	if _search.link:
 		_search.link.close()

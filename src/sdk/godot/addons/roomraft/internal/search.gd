@@ -98,7 +98,7 @@ func _await_start() -> bool:
 	if _context.now_ms() < _created_at + delay_ms:
 		return false
 	var takes_seat := _name in ["JoinRoom", "FindMatch"]
-	if takes_seat and _context.leave_count > 0 and _context.now_ms() < _created_at + LEAVES_WAIT_MS:
+	if takes_seat and _context.left_tokens and _context.now_ms() < _created_at + LEAVES_WAIT_MS:
 		return false
 	if call_key:
 		_first_input["returns"] = _context.may_return(call_key)
@@ -271,6 +271,8 @@ func _ask(extra := {}) -> void:
 	var input := _input.merged(extra, true)
 	relayed_past = _offered if "relay" in input else ""
 	_awaited = "" if "relay" in input else input.get("unreachable", "")
+	if _name in ["JoinRoom", "ReconnectRoom"]:
+		_context.describe_attempt(input)
 	_call = link.request(_name, input)
 	_stage = _await_response
 
@@ -326,8 +328,8 @@ func _is_refusal(cause: RoomraftError) -> bool:
 
 func _warn_of_typos(response: Dictionary) -> void:
 	for field: String in response.get("unknownFields", []):
-		# The client itself has added this one.
-		if field != "returns":
+		# The client itself has added these, which the last release does not know.
+		if field not in ["returns", "attempt", "left"]:
 			_context.platform.warn(
 				'the server does not know the option "%s"' % field.to_snake_case()
 			)
