@@ -45,10 +45,15 @@ pub(crate) struct Query {
 impl Query {
     /// Sends a GET request and returns the answer as JSON. The token is only read if the node asks for it.
     pub(crate) fn ask(&self, path: &str) -> Result<Value, Failure> {
+        self.ask_with(path, None)
+    }
+
+    fn ask_with(&self, path: &str, authorization: Option<String>) -> Result<Value, Failure> {
         let address = self.address()?;
         let request = || agent(QUERY_TIMEOUT).get(format!("http://{address}{path}"));
         let has_status = |response: &Response, status| response.as_ref().is_ok_and(|answer| answer.status() == status);
-        let mut response = request().call();
+        let mut response =
+            authorization.into_iter().fold(request(), |it, value| it.header("authorization", value)).call();
         if has_status(&response, StatusCode::UNAUTHORIZED) {
             response = request().header("authorization", self.authorization()?).call();
         }
@@ -62,9 +67,15 @@ impl Query {
         })
     }
 
-    /// Fetches the node's `/status`.
+    /// Fetches the node's `/status`, with the details of its problems if there is a token.
     pub(super) fn status(&self) -> Result<Value, Failure> {
-        self.with_list(self.ask("/status")?, "servers")
+        let mut status = self.ask("/status")?;
+        if status["withheld"] == true
+            && let Ok(authorization) = self.authorization()
+        {
+            status = self.ask_with("/status", Some(authorization))?;
+        }
+        self.with_list(status, "servers")
     }
 
     /// Returns `answer` if its `field` is an array, and fails otherwise. Without this check, a response from an
@@ -172,8 +183,13 @@ pub(super) fn operators_token(secret_file: Option<&Path>) -> Result<String, Fail
 }
 
 /// Sends a GET request to an ops listener. On failure, returns the node's error message or the connection error.
-pub(crate) fn ask(address: &str, path: &str) -> Result<Value, String> {
-    read(agent(QUERY_TIMEOUT).get(format!("http://{address}{path}")).call())
+pub(crate) fn ask(address: &str, path: &str, token: &str) -> Result<Value, String> {
+    read(
+        agent(QUERY_TIMEOUT)
+            .get(format!("http://{address}{path}"))
+            .header("authorization", format!("Bearer {token}"))
+            .call(),
+    )
 }
 
 /// Fetches the value of the unlabelled metric `name` from a node.

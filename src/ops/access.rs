@@ -1,13 +1,13 @@
 //! Decides who may ask the listener without the token.
 //!
-//! Most reads name rooms or players, and the id of a private room admits to it. So only programs on this machine get
-//! them without the token. A proxy on this machine connects from loopback too, but asks for somebody else.
+//! Most reads name rooms or players, and the id of a private room admits to it. A proxy on this machine cannot be told
+//! from a local program, so loopback replaces the token only on a node that has none.
 
 use std::{net::IpAddr, sync::Arc};
 
 use axum::{
     extract::{Request, State},
-    http::{HeaderName, Method, StatusCode, Version, header},
+    http::{Method, StatusCode},
     middleware::Next,
     response::Response,
 };
@@ -16,12 +16,14 @@ use super::{OpsState, admin::Caller, failure, hosts, token::authorize};
 
 /// The routes that name no room and no player, besides the files of the page.
 const OPEN: [&str; 5] = ["/", "/healthz", "/readyz", "/metrics", "/roomraft/openapi.json"];
-/// The beginnings of the headers that proxies and sidecars add.
-const PROXY_HEADERS: [&str; 7] = ["forwarded", "x-forwarded-", "x-real-ip", "via", "x-envoy-", "l5d-", "cf-"];
 
 /// Whether both ends of the connection are on loopback. A sidecar connects from loopback to the pod's address.
 #[derive(Clone, Copy)]
 pub(super) struct OnLoopback(bool);
+
+/// Whether the response may name rooms and players.
+#[derive(Clone, Copy)]
+pub(super) struct SeesNames(pub(super) bool);
 
 impl OnLoopback {
     pub(super) fn of(Caller(from): Caller, to: Option<IpAddr>) -> Self {
@@ -30,44 +32,35 @@ impl OnLoopback {
     }
 }
 
-pub(super) async fn check(State(state): State<Arc<OpsState>>, request: Request, next: Next) -> Response {
-    let Some((status, problem)) = refusal(&state, &request) else { return next.run(request).await };
-    ::metrics::counter!("roomraft_ops_refused_total").increment(1);
-    failure(status, problem)
+pub(super) async fn check(State(state): State<Arc<OpsState>>, mut request: Request, next: Next) -> Response {
+    match admit(&state, &request) {
+        Ok(sees_names) => {
+            request.extensions_mut().insert(sees_names);
+            next.run(request).await
+        }
+        Err((status, problem)) => {
+            ::metrics::counter!("roomraft_ops_refused_total").increment(1);
+            failure(status, problem)
+        }
+    }
 }
 
-fn refusal(state: &OpsState, request: &Request) -> Option<(StatusCode, String)> {
+fn admit(state: &OpsState, request: &Request) -> Result<SeesNames, (StatusCode, String)> {
     let headers = request.headers();
-    let (status, problem) = authorize(state.token.as_ref(), headers).err()?;
-    authorize(state.backend_key.as_ref(), headers).err()?;
+    let refusal = authorize(state.token.as_ref(), headers).err();
+    let Some((status, problem)) = refusal.filter(|_| authorize(state.backend_key.as_ref(), headers).is_err()) else {
+        return Ok(SeesNames(true));
+    };
     if let Some(problem) = hosts::problem(headers, &state.hosts) {
-        return Some((StatusCode::MISDIRECTED_REQUEST, problem));
+        return Err((StatusCode::MISDIRECTED_REQUEST, problem));
+    }
+    let is_local = request.extensions().get().is_some_and(|OnLoopback(is_so)| *is_so);
+    if is_local && (state.token.is_none() || state.manager.is_dev()) {
+        return Ok(SeesNames(true));
     }
     // Each `POST` checks the token itself, and logs a refusal. Under `dev` it does not.
     let checks_itself = request.method() == Method::POST && !state.manager.is_dev();
     let path = request.uri().path();
-    let may_pass = checks_itself || OPEN.contains(&path) || path.starts_with("/page/") || is_from_this_machine(request);
-    (!may_pass).then(|| (status, problem.to_owned()))
-}
-
-fn is_from_this_machine(request: &Request) -> bool {
-    let headers = request.headers();
-    let is_of_proxy = |name: &HeaderName| PROXY_HEADERS.iter().any(|start| name.as_str().starts_with(start));
-    request.extensions().get().is_some_and(|OnLoopback(is_so)| *is_so)
-        // By default nginx adds no header and rewrites `Host`, but speaks HTTP/1.0, which browsers and curl do not.
-        && request.version() != Version::HTTP_10
-        && !headers.keys().any(is_of_proxy)
-        && headers.get(header::HOST).is_some_and(hosts::is_this_machine)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn both_ends_must_be_on_loopback() {
-        let is_on_loopback = |from: &str, to: &str| OnLoopback::of(Caller(from.parse().unwrap()), to.parse().ok()).0;
-        assert!(is_on_loopback("127.0.0.1:1", "127.0.0.1") && is_on_loopback("[::ffff:127.0.0.1]:1", "::1"));
-        assert!(!is_on_loopback("10.0.0.2:1", "10.0.0.1") && !is_on_loopback("127.0.0.6:1", "10.0.0.1"));
-    }
+    let is_open = OPEN.contains(&path) || path.starts_with("/page/") || (is_local && path == "/status");
+    if checks_itself || is_open { Ok(SeesNames(false)) } else { Err((status, problem.to_owned())) }
 }

@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-use axum::http::{HeaderMap, HeaderValue, header};
+use axum::http::{HeaderMap, header};
 
 /// Says why the request must be rejected, if so. IP addresses, localhost and `names` are allowed. So is a missing
 /// header, since browsers always send one.
@@ -19,13 +19,6 @@ pub(super) fn problem(headers: &HeaderMap, names: &[String]) -> Option<String> {
         let host: String = given.chars().take(64).collect();
         format!("{host:?} is not a known name of this node: use its address, or add the name to --ops-hosts")
     })
-}
-
-/// Whether a `Host` header names the sender's own machine. So does a wildcard, which commands take from `ROOMRAFT_OPS`.
-pub(super) fn is_this_machine(given: &HeaderValue) -> bool {
-    let host = without_port(given.to_str().unwrap_or_default());
-    let address = host.parse::<IpAddr>().map(|address| address.to_canonical());
-    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|own| own.is_loopback() || own.is_unspecified())
 }
 
 /// Also removes the brackets of an IPv6 address.

@@ -3,7 +3,7 @@
 //! The guide lists the [routes and metrics](crate::guide::operation#monitoring).
 //!
 //! The listener reads the registry with local consistency. Without the token or the key, it only serves requests addressed to an
-//! IP address, localhost or a configured host name, and names rooms and players only to programs on its own machine.
+//! IP address, localhost or a configured host name, and names no rooms or players unless the node has no token.
 //!
 #![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 

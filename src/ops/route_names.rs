@@ -7,7 +7,7 @@ pub(super) const ROUTES: [(&str, &str); 14] = [
     ("GET /readyz", "200 if players can be sent here, else 503 with a `reason`"),
     (
         "GET /status",
-        "The node with its `version`, the newest `data_format` that it reads, and `dev` if it was started so; its cluster, servers, counts and `problems`. Each problem has `kind`, `room_type`, `count`, `rooms`, `servers`, `message`, `failsCheck`, and its section of the manual in `runbook`. On Raft, `store` has `bytes`, `quota_bytes`, `quota_is_stated` and `disk_free_bytes`. Without a `quorum`, `leader` is `null` and a former leader's `role` is `follower`. If the registry cannot be read within 3 s, `registry_error` says why, and servers and counts are empty",
+        "The node with its `version`, the newest `data_format` that it reads, and `dev` if it was started so; its cluster, servers, counts and `problems`. Each problem has `kind`, `room_type`, `count`, `rooms`, `servers`, `message`, `failsCheck`, and its section of the manual in `runbook`. Without the token, which only loopback may omit, `withheld` says that the rooms and messages are left out. On Raft, `store` has `bytes`, `quota_bytes`, `quota_is_stated` and `disk_free_bytes`. Without a `quorum`, `leader` is `null` and a former leader's `role` is `follower`. If the registry cannot be read within 3 s, `registry_error` says why, and servers and counts are empty",
     ),
     (
         "GET /rooms",

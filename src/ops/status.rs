@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::{
-    Json,
+    Extension, Json,
     extract::State,
     response::{IntoResponse, Response},
 };
@@ -11,7 +11,7 @@ use futures_util::future::try_join;
 use serde::Serialize;
 use tokio::time::timeout;
 
-use super::{ClusterStatus, OpsState};
+use super::{ClusterStatus, OpsState, access::SeesNames};
 use crate::{
     adapter::{Consistency, StoreStatus, Totals},
     health::ProblemKind,
@@ -50,6 +50,9 @@ struct Status {
     failed_rooms: u64,
     /// The health problems of all servers.
     problems: Vec<Problem>,
+    /// Whether the problems lack their rooms and messages, which need the token.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    withheld: bool,
     players: Players,
     /// Set on the Raft backend.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,7 +80,10 @@ struct Players {
     relayed: usize,
 }
 
-pub(super) async fn status(State(state): State<OpsState>) -> Response {
+pub(super) async fn status(
+    State(state): State<OpsState>,
+    Extension(SeesNames(sees_names)): Extension<SeesNames>,
+) -> Response {
     let adapter = state.manager.adapter();
     let server_id = &state.manager.options().server_id;
     let read = try_join(adapter.servers(Consistency::Local), adapter.totals(server_id));
@@ -101,8 +107,10 @@ pub(super) async fn status(State(state): State<OpsState>) -> Response {
         servers,
         rooms: Count { total: totals.rooms, local: totals.own_rooms },
         failed_rooms: failed_rooms(&totals, &problems),
+        withheld: !sees_names && !problems.is_empty(),
         problems: problems
             .into_iter()
+            .map(|finding| if sees_names { finding } else { without_names(finding) })
             .map(|finding| Problem {
                 fails_check: finding.kind.fails_check(),
                 runbook: finding.kind.runbook(),
@@ -114,6 +122,12 @@ pub(super) async fn status(State(state): State<OpsState>) -> Response {
         registry_error,
     })
     .into_response()
+}
+
+/// A message may quote a room's id, or a game's error.
+fn without_names(finding: HealthFinding) -> HealthFinding {
+    let message = "its rooms and its cause need the operators' token: give --secret-file".to_owned();
+    HealthFinding { rooms: Vec::new(), message, ..finding }
 }
 
 /// Counts the rooms or servers that have one kind of problem.

@@ -26,7 +26,7 @@ impl OpsOptions {
         Self { listen, token: None, backend_key: None, hosts: Vec::new() }
     }
 
-    /// The token for backups, changes, and reads from other machines. By default it is derived from the relay's secret, so that the commands work
+    /// The token for backups, changes, and reads of rooms and players. By default it is derived from the relay's secret, so that the commands work
     /// with `--secret-file`. Without either, they are refused.
     #[must_use]
     pub fn token(self, token: OpsToken) -> Self {

@@ -133,39 +133,30 @@ async fn status_of(node: &Node, head: &str) -> String {
 }
 
 #[tokio::test]
-async fn only_this_machine_reads_rooms_without_the_token() {
+async fn rooms_need_the_token_on_loopback_too() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]);
     let node = started(node.with_variable("ROOMRAFT_OPS_TOKEN", "sesame")).await;
-    let status = async |path: &str, caller: &str| status_of(&node, &format!("GET {path} {caller}")).await;
-    for host in ["localhost:9400", "127.0.0.1:9400", "[::1]:9400", "0.0.0.0:9400"] {
-        assert_eq!(status("/rooms", &format!("HTTP/1.1\r\nhost: {host}")).await, "200", "{host}");
+    let status = async |path: &str, more: &str| {
+        status_of(&node, &format!("GET {path} HTTP/1.1\r\nhost: 127.0.0.1:9400{more}")).await
+    };
+    for path in ["/rooms", "/rooms/1", "/room?id=1", "/services", "/events", "/history"] {
+        assert_eq!(status(path, "").await, "401", "{path}");
     }
-    for proxied in [
-        "HTTP/1.0\r\nhost: 127.0.0.1:9400",
-        "HTTP/1.1\r\nhost: 127.0.0.1:9400\r\nx-forwarded-for: 192.0.2.7",
-        "HTTP/1.1\r\nhost: 192.0.2.1:9400",
-    ] {
-        for path in ["/status", "/rooms", "/rooms/1", "/room?id=1", "/services", "/events", "/history"] {
-            assert_eq!(status(path, proxied).await, "401", "{path} {proxied}");
-        }
-        for path in ["/", "/page/page.js", "/healthz", "/readyz", "/metrics"] {
-            assert_eq!(status(path, proxied).await, "200", "{path} {proxied}");
-        }
-        assert_eq!(status("/rooms", &format!("{proxied}\r\nauthorization: Bearer sesame")).await, "200");
+    for path in ["/", "/page/page.js", "/healthz", "/readyz", "/metrics", "/status"] {
+        assert_eq!(status(path, "").await, "200", "{path}");
     }
+    assert_eq!(status("/rooms", "\r\nauthorization: Bearer sesame").await, "200");
 }
 
 #[tokio::test]
 async fn command_sends_the_token_if_the_node_asks_for_it() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
-    let mut node = Node::new(folder.path(), "s1").with(&["--adapter", "memory", "--ops-hosts", "127.1"]);
+    let mut node = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]);
     node.set_variable("ROOMRAFT_OPS_TOKEN", "sesame");
     let node = started(node).await;
-    // The resolver takes this for loopback, and the node for a name that other machines may use.
-    let by_name = node.ops.replace("127.0.0.1", "127.1");
     for (token, code, words) in [("", 2, "--secret-file"), ("wrong", 1, "missing or wrong"), ("sesame", 0, "")] {
-        let told = roomraft().args(["rooms", "--ops", &by_name]).env("ROOMRAFT_OPS_TOKEN", token).output();
+        let told = roomraft().args(["rooms", "--ops", &node.ops]).env("ROOMRAFT_OPS_TOKEN", token).output();
         let told = ended(told.expect("it starts"));
         assert!(told.code == Some(code) && told.stderr.contains(words), "{token}: {}", told.stderr);
     }

@@ -248,7 +248,7 @@ impl Node {
 
     /// Sends a GET to the ops listener and returns the body as JSON. Fails on an error status.
     pub async fn http(&self, path: &str) -> Result<Value, String> {
-        http(&self.ops, path).await
+        get(&self.ops, path, self.variable("ROOMRAFT_OPS_TOKEN").unwrap_or(&TOKEN)).await
     }
 
     /// Returns the node's response to `GET /status`.
@@ -346,13 +346,12 @@ impl Drop for Node {
 
 /// Like [`Node::http`], for a task that has only the address.
 pub async fn http(ops: &str, path: &str) -> Result<Value, String> {
-    let url = format!("http://{ops}{path}");
-    let is_far = ops.parse::<SocketAddr>().is_ok_and(|address| !address.ip().is_loopback());
+    get(ops, path, &TOKEN).await
+}
+
+async fn get(ops: &str, path: &str, token: &str) -> Result<Value, String> {
+    let request = ureq::get(format!("http://{ops}{path}")).header("x-roomraft-token", token);
     tokio::task::spawn_blocking(move || {
-        let mut request = ureq::get(&url);
-        if is_far {
-            request = request.header("x-roomraft-token", &*TOKEN);
-        }
         let mut response = request.call().map_err(|error| error.to_string())?;
         let text = response.body_mut().read_to_string().map_err(|error| error.to_string())?;
         Ok(serde_json::from_str(&text).unwrap_or(Value::String(text)))

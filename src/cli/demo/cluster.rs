@@ -156,6 +156,7 @@ impl Node {
         }
         let mut child = command
             .args(program)
+            .env("ROOMRAFT_OPS_TOKEN", &*super::watch::TOKEN)
             .args(["--adapter", "raft", "--server-id", server_id, "--listen", &listen, "--peers", peers])
             .args(["--gateway", &gateway, "--ops", &ops])
             .arg("--secret-file")

@@ -116,6 +116,7 @@ pub(super) async fn keep_running(cluster: &mut Cluster, page: &Page, players: us
     output::line("\nThe cluster and its bots go on until Ctrl-C.");
     output::line(&format!("Play among them, and kill servers: http://{}/", page.address));
     output::line(&format!("Data and logs: {}", cluster.folder.path().display()));
+    output::line(&format!("Token for the operators' pages: {}", *watch::TOKEN));
     for node in cluster.living() {
         output::line(&format!("{}: players {}, operators http://{}/", node.server_id, node.gateway, node.ops));
     }

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, LazyLock},
     time::Duration,
 };
 
@@ -16,6 +16,8 @@ use crate::{
     util::threads::blocking,
 };
 
+/// The operators' token of the demo's nodes.
+pub(super) static TOKEN: LazyLock<String> = LazyLock::new(|| format!("{:032x}", rand::random::<u128>()));
 /// Time between two checks of all rooms.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -56,7 +58,7 @@ pub(super) async fn has_witnesses(ops: &str) -> bool {
 /// Fetches JSON from a node's ops listener.
 pub(super) async fn get(ops: &str, path: &'static str) -> Result<Value, String> {
     let ops = ops.to_owned();
-    let answer = blocking(move || ask(&ops, path)).await;
+    let answer = blocking(move || ask(&ops, path, &TOKEN)).await;
     answer.map_err(|error| error.to_string())?
 }
 
