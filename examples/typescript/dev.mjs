@@ -1,6 +1,9 @@
 // Runs the server and the page, and updates both after each edit. `--host` opens the page to your network.
 // Other arguments go to `roomraft dev`: npm run dev -- --latency-ms 120
 import { spawn } from "node:child_process"
+import { hash } from "node:crypto"
+import { homedir } from "node:os"
+import { join } from "node:path"
 import { context } from "esbuild"
 import { createServer } from "vite"
 import { options } from "./bundle.mjs"
@@ -10,9 +13,14 @@ const rules = await context(options)
 await rules.rebuild()
 await rules.watch()
 
+// Vite serves this whole folder, so the rooms with their secrets are saved elsewhere.
+const cache = process.env.XDG_CACHE_HOME || join(homedir(), ".cache")
+const data = join(cache, "roomraft", `game-${hash("sha256", import.meta.dirname).slice(0, 8)}`)
+console.log(`Rooms are kept in ${data}`)
+
 const flags = process.argv.slice(2).filter((flag) => flag !== "--host")
 const room = `cards=${options.outfile}`
-const server = spawn("roomraft", ["dev", "--data-dir", ".", "--room", room, ...flags], { stdio: "inherit" })
+const server = spawn("roomraft", ["dev", "--data-dir", data, "--room", room, ...flags], { stdio: "inherit" })
 server.on("error", (error) => {
   console.error(`Cannot start roomraft. Is it installed, and in the PATH? ${error.message}`)
   process.exit(1)

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Name of the file in the data directory that stores the node id.
-const FILE: &str = "redis-node-id";
+const FILE: &str = crate::util::raft_folder::REDIS_IDENTITY_FILE;
 
 /// A node's id and the exclusive lock on its data directory.
 #[derive(Debug)]

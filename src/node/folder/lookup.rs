@@ -9,7 +9,7 @@ use std::{
 use percent_encoding::percent_decode_str;
 
 use super::tags::Tags;
-use crate::gateway::accepts_encoding;
+use crate::{gateway::accepts_encoding, util::raft_folder::is_data_dir};
 
 /// The extension of a compressed file, and its `Content-Encoding`. The better one comes first.
 const ENCODINGS: [(&str, &str); 2] = [("br", "br"), ("gz", "gzip")];
@@ -123,10 +123,14 @@ fn regular_file(root: &Path, name: &Path) -> io::Result<Option<(PathBuf, Metadat
     }
 }
 
-/// Follows links. Neither the name nor where it leads may be hidden or outside `root`, which is canonical.
+/// Follows links. Neither the name nor where it leads may be hidden, outside `root`, which is canonical, or in any
+/// node's data directory.
 fn resolve(root: &Path, name: &Path) -> io::Result<(PathBuf, Metadata)> {
     let path = is_visible(name).then(|| root.join(name).canonicalize()).transpose()?;
     let path = path.filter(|path| path.strip_prefix(root).is_ok_and(is_visible)).ok_or(ErrorKind::NotFound)?;
+    if path.ancestors().take_while(|folder| folder.starts_with(root)).any(is_data_dir) {
+        return Err(ErrorKind::NotFound.into());
+    }
     fs::metadata(&path).map(|metadata| (path, metadata))
 }
 
