@@ -96,6 +96,8 @@ pub(super) struct Shared {
     pub(super) address_limit: Arc<AddressLimit>,
     pub(super) room_quota: Arc<RoomQuota>,
     pub(super) call_budget: CallBudget,
+    /// For the seats that are held under a `client_hash`, which a client can change with its headers.
+    pub(super) hold_budget: CallBudget,
     pub(super) open: Mutex<HashMap<ConnectionId, OpenConnection>>,
     /// Set by a graceful stop: until when connections wait for a pong before they close.
     pub(super) pong_deadline: OnceLock<Instant>,

@@ -118,10 +118,10 @@ pub(in crate::gateway) fn client_hash(sender: Sender, headers: &HeaderMap) -> u6
 }
 
 /// Hashes a client's address, so that held seats can be counted per address. Returns 0 (not counted) for loopback and
-/// for addresses that many players may share. Every other result is odd.
-pub(in crate::gateway) fn address_hash(sender: Sender) -> u64 {
+/// for a trusted proxy that names no client. Every other result is odd.
+pub(in crate::gateway) fn address_hash(sender: Sender, trusted: &[AddressRange]) -> u64 {
     let address = customer_address(sender.address.ip());
-    if !sender.is_own || address.is_loopback() {
+    if address.is_loopback() || trusted.iter().any(|range| range.contains(sender.address.ip())) {
         return 0;
     }
     first_bytes(Sha256::new_with_prefix(address.to_string())) | 1
@@ -186,6 +186,18 @@ mod tests {
         assert_eq!(found("::1", &["[2001:db8::7]:80"], &trusted), own("2001:db8::7"));
         assert_eq!(found("10.0.0.1", &[], &trusted), shared("10.0.0.1"), "the proxy's own question");
         assert_eq!(found("10.0.0.1", &["6.6.6.6, unknown"], &trusted), shared("10.0.0.1"));
+    }
+
+    #[test]
+    fn no_header_of_a_client_changes_the_address_that_its_seats_count_for() {
+        let trusted = ranges(&["10.0.0.1"]);
+        let hash =
+            |remote: &str, given| address_hash(sender(remote.parse().unwrap(), &headers(given), &trusted), &trusted);
+        let own = hash("5.5.5.5:9", &[]);
+        assert_ne!(own, 0);
+        assert_eq!(hash("5.5.5.5:9", &[("via", "1.1 me")]), own);
+        assert_eq!(hash("10.0.0.1:9", &[("x-forwarded-for", "6.6.6.6, 5.5.5.5")]), own);
+        assert_eq!(hash("10.0.0.1:9", &[]), 0);
     }
 
     #[test]

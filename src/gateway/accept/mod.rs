@@ -210,7 +210,7 @@ async fn upgrade(
     let mut visitor = Visitor {
         remote: sender.address,
         client_hash: client_hash(sender, request.headers()),
-        address_hash: address_hash(sender),
+        address_hash: address_hash(sender, &shared.config.trusted_proxies),
         token_refusal: None,
     };
     let upgrade = hyper::upgrade::on(&mut request);

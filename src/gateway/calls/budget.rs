@@ -15,6 +15,8 @@ use crate::{
 
 /// Cost of requesting a room that does not exist, which may be an attempt to guess a private room's code.
 pub(super) const MISS_PRICE: u32 = 20;
+/// Cost of a held seat in the smallest budget: 30 at once, and then one a second.
+pub(super) const HOLD_PRICE: u32 = POINTS_PER_SECOND_MIN;
 const CALL_PRICE: u32 = 2;
 const LISTED_ROOMS_PER_POINT: usize = 100;
 /// Minimum refill rate of an address's budget. The normal rate is `connections_per_address` points per second.

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     Caller,
-    budget::MISS_PRICE,
+    budget::{HOLD_PRICE, MISS_PRICE},
     fallback::{Fallback, undo_redirect},
     room_info::{refusal_reason, refusal_sentence},
     route::{Referral, Route},
@@ -67,7 +67,10 @@ impl Caller {
         let mut outcome = self.enter_within_quota(&id, input, extras, own_rooms, &fallback).await;
         let mut reason = RefusalReason::Unknown;
         match &mut outcome {
-            Ok(_) => {
+            Ok(referral) => {
+                if referral.is_some() && !self.follows_redirects {
+                    self.shared.hold_budget.charge(self.visitor.remote.ip(), HOLD_PRICE, Instant::now());
+                }
                 self.visitor.client_hash = 0;
                 histogram!("roomraft_gateway_join_seconds").record(began.elapsed());
             }
@@ -295,7 +298,9 @@ impl Caller {
         // Some clients do not send their reservation after a redirect. The registry finds their held seats by
         // `client_hash`. A relayed client does not need `client_hash`, because this gateway sends the reservation.
         let is_known = keeps_reservations || self.connection.gateway_reconnects();
-        let address_hash = if is_known { self.visitor.address_hash } else { self.visitor.client_hash };
+        let may_hold = || self.shared.hold_budget.check(self.visitor.remote.ip(), Instant::now()).is_ok();
+        let client_hash = Some(self.visitor.client_hash).filter(|hash| !is_known && *hash != 0 && may_hold());
+        let address_hash = client_hash.unwrap_or(self.visitor.address_hash);
         let query = input.query.unwrap_or_default();
         let by_type = input.room_type.map(|room_type| {
             let options = input.options;
