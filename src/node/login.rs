@@ -24,18 +24,24 @@ use crate::{
 /// Publishes the token verifier with the current keys.
 type Current = watch::Sender<Arc<SignedTokens>>;
 
-/// Verifies tokens with the last usable keys.
+/// Verifies tokens with the last well-formed keys.
 #[derive(Debug)]
 pub(super) struct ReloadingLogin {
     tokens: watch::Receiver<Arc<SignedTokens>>,
     /// Requests a new key download; `None` unless the keys come from a URL.
     refresh: Option<KeyRefresh>,
     _reloading: Option<AbortOnDropHandle<()>>,
+    /// Verifies the tokens with HS256, if the others have public keys.
+    secret: Option<Box<Self>>,
 }
 
 impl ReloadingLogin {
     /// Starts reloading the keys. Fails if the key URL returns something unusable.
     pub(super) async fn start(login: Login) -> Result<Self, ConfigError> {
+        let secret = match login.secret {
+            Some(secret) => Some(Box::new(Box::pin(Self::start(*secret)).await?)),
+            None => None,
+        };
         for warning in login.tokens.warnings() {
             tracing::warn!("{warning}");
         }
@@ -45,7 +51,11 @@ impl ReloadingLogin {
             KeySource::File(path, changes) => (None, Some(spawn(follow_file(path, changes, current)))),
             KeySource::Url(url) => Some(follow_url(url, current).await?).unzip(),
         };
-        Ok(Self { tokens, refresh, _reloading: task.map(AbortOnDropHandle::new) })
+        // Only the first download: later, a provider may well have revoked all its keys.
+        if let Some(problem) = tokens.borrow().why_empty().filter(|_| secret.is_none()) {
+            return Err(ConfigError::flag("jwt-key", problem, "give the URL of your provider's key set"));
+        }
+        Ok(Self { tokens, refresh, _reloading: task.map(AbortOnDropHandle::new), secret })
     }
 
     pub(super) fn keys(&self) -> LoginKeys {
@@ -63,7 +73,8 @@ pub(super) struct LoginKeys(watch::Receiver<Arc<SignedTokens>>);
 impl LoginKeys {
     /// Lists a health problem until the first keys arrive, or the game replaces the login with its own.
     pub(super) fn report_while_missing(mut self, health: &Health) {
-        if self.0.borrow().has_keys() {
+        let has_come = |tokens: &Arc<SignedTokens>| tokens.has_keys() || tokens.why_empty().is_some();
+        if has_come(&self.0.borrow()) {
             return;
         }
         let message = "the login keys could not be downloaded, so nobody can log in: check the provider of --jwt-key; \
@@ -72,7 +83,7 @@ impl LoginKeys {
             health.report(HealthProblem { kind: ProblemKind::NoLoginKeys, room_id: None, message: message.to_owned() });
         spawn(async move {
             let _listed = listed;
-            let _ = self.0.wait_for(|tokens| tokens.has_keys()).await;
+            let _ = self.0.wait_for(has_come).await;
         });
     }
 }
@@ -80,6 +91,9 @@ impl LoginKeys {
 #[async_trait]
 impl Authenticator for ReloadingLogin {
     async fn authenticate(&self, token: &str) -> Result<User, AuthError> {
+        if let Some(secret) = self.secret.as_ref().filter(|_| SignedTokens::needs_secret(token)) {
+            return secret.authenticate(token).await;
+        }
         if let Some(refresh) = self.refresh.as_ref().filter(|_| self.tokens().lacks_key_of(token)) {
             let is_current = refresh.request().await;
             // The provider may have a new key, which other servers know.

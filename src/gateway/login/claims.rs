@@ -20,8 +20,15 @@ pub(super) struct RegisteredClaims {
 impl RegisteredClaims {
     /// Returns the subject. An empty list leaves its claim unchecked. The error is sent to the client.
     pub(super) fn check(&self, audiences: &[String], issuers: &[String], now_seconds: f64) -> Result<&str, String> {
-        let subject = self.sub.as_str().ok_or("the token has no sub")?;
-        if self.exp.as_f64().ok_or("the token has no exp")? < now_seconds - LEEWAY_SECONDS {
+        let unusable = |name: &str, claim: &Value, kind: &str| {
+            if claim.is_null() {
+                format!("the token has no {name}")
+            } else {
+                format!("the token's {name} must be {kind}")
+            }
+        };
+        let subject = self.sub.as_str().ok_or_else(|| unusable("sub", &self.sub, "a string"))?;
+        if self.exp.as_f64().ok_or_else(|| unusable("exp", &self.exp, "a number"))? < now_seconds - LEEWAY_SECONDS {
             return Err("the token has expired: get a new one".to_owned());
         }
         if !self.nbf.is_null()

@@ -34,6 +34,8 @@ pub struct SignedTokens {
     audiences: Vec<String>,
     issuers: Vec<String>,
     key_warning: Option<&'static str>,
+    /// Why the provider's latest key set has no key for this server.
+    why_empty: Option<String>,
 }
 
 /// Why a key cannot be used.
@@ -60,7 +62,8 @@ impl SignedTokens {
         key: impl AsRef<[u8]>,
         audiences: impl IntoIterator<Item = impl Into<String>>,
     ) -> Result<Self, InvalidKey> {
-        Self::without_keys(Vec::new()).issued_for(audiences).with_key(key.as_ref())
+        let tokens = Self::without_keys(Vec::new()).issued_for(audiences).with_key(key.as_ref())?;
+        tokens.why_empty.clone().map_or(Ok(tokens), |problem| Err(InvalidKey(problem)))
     }
 
     /// Checks tokens that are signed with HS256. Whoever knows `secret` can sign them. It is UTF-8 text of 32 bytes or
@@ -86,12 +89,12 @@ impl SignedTokens {
 
     /// Returns warnings about possible misconfiguration. A node logs them at startup.
     pub fn warnings(&self) -> impl Iterator<Item = &str> {
-        self.key_warning.into_iter()
+        self.why_empty.as_deref().or(self.key_warning).into_iter()
     }
 
     /// Creates an authenticator that rejects every token until [public keys are added](Self::with_key).
     pub(crate) fn without_keys(audiences: Vec<String>) -> Self {
-        Self { keys: Vec::new(), is_secret: false, audiences, issuers: Vec::new(), key_warning: None }
+        Self { keys: Vec::new(), is_secret: false, audiences, issuers: Vec::new(), key_warning: None, why_empty: None }
     }
 
     /// Returns a copy that uses `key`, which must be of the same kind: public keys, or a secret.
@@ -102,11 +105,23 @@ impl SignedTokens {
                            set --jwt-audience (in Rust, use SignedTokens::for_audiences)";
             return Err(InvalidKey(problem.to_owned()));
         }
-        Ok(Self { keys: file.keys, key_warning: file.warning, ..self.clone() })
+        Ok(Self { keys: file.keys, key_warning: file.warning, why_empty: file.why_empty, ..self.clone() })
     }
 
     pub(crate) fn has_keys(&self) -> bool {
         !self.keys.is_empty()
+    }
+
+    /// Why the latest key set lets nobody log in.
+    #[cfg(feature = "cli")]
+    pub(crate) fn why_empty(&self) -> Option<&str> {
+        self.why_empty.as_deref()
+    }
+
+    /// Whether only a secret can have signed this token.
+    #[cfg(feature = "cli")]
+    pub(crate) fn needs_secret(token: &str) -> bool {
+        super::token_header::TokenHeader::of(token).is_some_and(|header| header.is_for_secret())
     }
 
     /// Whether the token's `kid` refers to an unknown key.
@@ -117,7 +132,7 @@ impl SignedTokens {
     }
 
     fn user(&self, token: &str) -> Result<User, AuthError> {
-        if !self.has_keys() {
+        if !self.has_keys() && self.why_empty.is_none() {
             return Err(AuthError::without_keys());
         }
         let no_token = || AuthError(NO_TOKEN.to_owned());

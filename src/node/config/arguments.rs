@@ -194,7 +194,7 @@ pub(crate) struct NodeArguments {
     /// [default: no login required]
     #[arg(long, help_heading = "Players", env = "ROOMRAFT_JWT_KEY", value_name = "FILE|URL")]
     pub(crate) jwt_key: Option<PathBuf>,
-    /// File with the secret that signs players' tokens with HS256 (at least 32 bytes), instead of --jwt-key; reloaded
+    /// File with the secret that signs players' tokens with HS256 (at least 32 bytes), also beside --jwt-key; reloaded
     /// when it changes
     #[arg(long, help_heading = "Players", env = "ROOMRAFT_JWT_SECRET_FILE", value_name = "FILE")]
     pub(crate) jwt_secret_file: Option<PathBuf>,

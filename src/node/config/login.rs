@@ -13,6 +13,8 @@ use crate::{
 pub(crate) struct Login {
     pub(crate) tokens: SignedTokens,
     pub(crate) source: KeySource,
+    /// The secret that is accepted beside public keys, while a provider changes from one to the other.
+    pub(crate) secret: Option<Box<Self>>,
 }
 
 /// The source of the keys that verify players' tokens.
@@ -39,20 +41,20 @@ pub(super) fn login(given: &NodeArguments) -> Result<Option<Login>, ConfigError>
     };
     let audiences = accepted("jwt-audience", given.jwt_audience.as_deref())?;
     let issuers = accepted("jwt-issuer", given.jwt_issuer.as_deref())?;
-    let (tokens, source) = match (&given.jwt_key, &given.jwt_secret_file) {
-        (None, None) => return Ok(None),
-        (Some(_), Some(_)) => {
-            return Err(ConfigError::flag("jwt-secret-file", "given beside --jwt-key", "give only one of them"));
-        }
-        (Some(path), None) => match path.to_str().filter(|text| is_url(text)) {
-            Some(url) => from_url(url, audiences)?,
-            None => from_file("jwt-key", path, |key| SignedTokens::for_audiences(key, audiences))?,
-        },
-        (None, Some(path)) => {
-            from_file("jwt-secret-file", path, |secret| Ok(SignedTokens::from_secret(secret)?.issued_for(audiences)))?
-        }
+    let login = |(tokens, source): (SignedTokens, KeySource), secret: Option<Login>| Login {
+        tokens: tokens.issued_by(issuers.clone()),
+        source,
+        secret: secret.map(Box::new),
     };
-    Ok(Some(Login { tokens: tokens.issued_by(issuers), source }))
+    let read = |secret: &[u8]| Ok(SignedTokens::from_secret(secret)?.issued_for(audiences.clone()));
+    let secret = given.jwt_secret_file.as_ref().map(|path| from_file("jwt-secret-file", path, read)).transpose()?;
+    let secret = secret.map(|secret| login(secret, None));
+    let Some(path) = &given.jwt_key else { return Ok(secret) };
+    let public = match path.to_str().filter(|text| is_url(text)) {
+        Some(url) => from_url(url, audiences)?,
+        None => from_file("jwt-key", path, |key| SignedTokens::for_audiences(key, audiences))?,
+    };
+    Ok(Some(login(public, secret)))
 }
 
 fn is_url(text: &str) -> bool {

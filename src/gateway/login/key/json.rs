@@ -20,17 +20,17 @@ pub(super) fn keys(text: &str) -> Result<KeyFile, String> {
     let value: Value = serde_json::from_str(text).map_err(|error| format!("it is not valid JSON ({error})"))?;
     match value.get("keys").unwrap_or(&value) {
         Value::Array(keys) if keys.iter().any(is_private) => Err(PRIVATE.to_owned()),
-        Value::Array(keys) => set(keys.iter().map(jwk)),
+        Value::Array(keys) => Ok(set(keys.iter().map(jwk))),
         key if is_private(key) => Err(PRIVATE.to_owned()),
         key if key["kty"].is_string() => jwk(key).map(KeyFile::single),
         key if key["jwks_uri"].is_string() => {
             Err("it is an OpenID configuration: use the key set that its jwks_uri names".to_owned())
         }
-        other => other.as_object().and_then(pem_by_id).unwrap_or_else(|| Err(NO_KEY.to_owned())),
+        other => other.as_object().and_then(pem_by_id).ok_or_else(|| NO_KEY.to_owned()),
     }
 }
 
-fn pem_by_id(object: &Map<String, Value>) -> Option<Result<KeyFile, String>> {
+fn pem_by_id(object: &Map<String, Value>) -> Option<KeyFile> {
     let is_pem = |value: &Value| value.as_str().is_some_and(|text| text.starts_with("-----BEGIN"));
     let key = |(id, text): (&String, &Value)| {
         let key = pem::keys(text.as_str().unwrap_or_default())?.keys.into_iter().next().ok_or(NO_KEY)?;
@@ -40,7 +40,7 @@ fn pem_by_id(object: &Map<String, Value>) -> Option<Result<KeyFile, String>> {
 }
 
 /// Builds a key set. Skips unusable keys (RFC 7517, section 5), because providers also list their encryption keys.
-fn set(entries: impl Iterator<Item = Result<Key, String>>) -> Result<KeyFile, String> {
+fn set(entries: impl Iterator<Item = Result<Key, String>>) -> KeyFile {
     let mut keys = Vec::new();
     let mut problem = None;
     for entry in entries {
@@ -49,12 +49,12 @@ fn set(entries: impl Iterator<Item = Result<Key, String>>) -> Result<KeyFile, St
             Err(error) => problem = Some(error),
         }
     }
-    if keys.is_empty() {
-        return Err(format!("the key set has no usable key: {}", problem.as_deref().unwrap_or("it is empty")));
-    }
+    let none = keys
+        .is_empty()
+        .then(|| format!("the key set has no usable key: {}", problem.as_deref().unwrap_or("it is empty")));
     let warning =
         problem.map(|_| "some keys of the login's key set are skipped: for encryption, unsupported or damaged");
-    Ok(KeyFile { keys, is_set: true, warning })
+    KeyFile { keys, is_set: true, warning, why_empty: none }
 }
 
 fn is_private(jwk: &Value) -> bool {
@@ -62,7 +62,7 @@ fn is_private(jwk: &Value) -> bool {
 }
 
 fn jwk(jwk: &Value) -> Result<Key, String> {
-    if jwk["use"] == "enc" {
+    if jwk["use"] == "enc" || jwk["key_ops"].as_array().is_some_and(|uses| !uses.contains(&"verify".into())) {
         return Err("the JWK is for encryption, not for signatures".to_owned());
     }
     let field = |name| jwk[name].as_str().ok_or_else(|| format!("the JWK has no {name:?}"));
@@ -101,5 +101,10 @@ fn rsa_key(modulus: &[u8], exponent: &[u8]) -> Option<Key> {
 }
 
 fn point(x: &[u8], y: &[u8], length: usize, algorithm: Algorithm) -> Option<Key> {
-    (x.len() == length && y.len() == length).then(|| Key::new(&[&[UNCOMPRESSED], x, y].concat(), &[algorithm]))
+    // Java's big integers add a zero for the sign.
+    let coordinate = |bytes: &[u8]| {
+        let (sign, digits) = bytes.split_at(bytes.len().checked_sub(length)?);
+        matches!(sign, [] | [0]).then(|| digits.to_vec())
+    };
+    Some(Key::new(&[vec![UNCOMPRESSED], coordinate(x)?, coordinate(y)?].concat(), &[algorithm]))
 }

@@ -33,6 +33,8 @@ pub(in crate::gateway) struct KeyFile {
     pub(super) is_set: bool,
     /// A warning about a possible misconfiguration.
     pub(super) warning: Option<&'static str>,
+    /// Set for a well-formed key set without a usable key.
+    pub(super) why_empty: Option<String>,
 }
 
 /// One key, and the algorithms that it may verify.
@@ -69,7 +71,7 @@ impl KeyFile {
     }
 
     fn single(key: Key) -> Self {
-        Self { keys: vec![Key { id: None, ..key }], is_set: false, warning: None }
+        Self { keys: vec![Key { id: None, ..key }], is_set: false, warning: None, why_empty: None }
     }
 }
 
