@@ -6,7 +6,14 @@ use axum::{
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use tokio_tungstenite::tungstenite::{Error, error::ProtocolError, handshake::server::create_response_with_body};
+use tokio_tungstenite::tungstenite::{
+    Error,
+    error::ProtocolError,
+    handshake::{derive_accept_key, server::create_response_with_body},
+};
+
+/// The length of 16 bytes in Base64.
+const KEY_LENGTH: usize = 24;
 
 /// Subprotocols that the gateway selects first if the client offers them.
 const PREFERRED_SUBPROTOCOLS: [&str; 2] = ["roomraft", "json"];
@@ -24,8 +31,13 @@ pub(in crate::gateway) enum Handshake {
 impl Handshake {
     pub(in crate::gateway) fn of(request: &mut Request) -> Self {
         join_connection_lines(request.headers_mut());
+        // tungstenite refuses a key whose padding bits are set, as in RFC 6455's example, so it checks another one.
+        let key = request.headers_mut().get_mut(header::SEC_WEBSOCKET_KEY).filter(|key| key.len() == KEY_LENGTH);
+        let key = key.map(|key| std::mem::replace(key, HeaderValue::from_static("AAAAAAAAAAAAAAAAAAAAAA==")));
         match create_response_with_body(request, Body::empty) {
             Ok(mut response) => {
+                let accept = key.and_then(|key| derive_accept_key(key.as_bytes()).parse().ok());
+                response.headers_mut().extend(accept.map(|accept: HeaderValue| (header::SEC_WEBSOCKET_ACCEPT, accept)));
                 if let Some(name) = subprotocol(request.headers()) {
                     response.headers_mut().insert(header::SEC_WEBSOCKET_PROTOCOL, name);
                 }
@@ -36,6 +48,9 @@ impl Handshake {
             }
             Err(Error::Protocol(ProtocolError::MissingSecWebSocketKey)) => {
                 Self::Invalid(StatusCode::BAD_REQUEST, "the header Sec-WebSocket-Key is missing")
+            }
+            Err(Error::Protocol(ProtocolError::InvalidSecWebSocketKey)) => {
+                Self::Invalid(StatusCode::BAD_REQUEST, "the header Sec-WebSocket-Key must have 16 bytes in Base64")
             }
             Err(_) => Self::PlainHttp,
         }

@@ -2,6 +2,8 @@
 
 use std::str::FromStr;
 
+use url::{Position, Url};
+
 /// A web origin (scheme, host and port), such as `https://play.example.com`. The origin `null` matches all local files
 /// and sandboxed frames. Note that any web page can create a sandboxed frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,17 +23,14 @@ impl FromStr for WebOrigin {
         if origin == "null" {
             return Ok(Self(origin));
         }
-        let origin = origin.strip_suffix('/').unwrap_or(&origin);
-        let (scheme, host) = origin.split_once("://").unwrap_or_default();
-        if scheme.is_empty() || host.is_empty() || host.contains(|c: char| c == '/' || c == '*' || c.is_whitespace()) {
-            return Err(format!("{text:?} is not a web origin: write one such as https://play.example.com"));
-        }
-        let default_port = match scheme {
-            "http" => ":80",
-            "https" => ":443",
-            _ => "",
+        // `Url::origin` would make the schemes of apps, such as `capacitor://`, opaque.
+        let is_origin = |url: &Url| {
+            url.host_str().is_some_and(|host| !host.contains('*') && url.authority().starts_with(host))
+                && matches!(&url[Position::AfterPort..], "" | "/")
         };
-        Ok(Self(format!("{scheme}://{}", host.strip_suffix(default_port).unwrap_or(host))))
+        let url = Url::parse(&origin).ok().filter(|url| origin.contains("://") && is_origin(url));
+        url.map(|url| Self(url[..Position::AfterPort].to_owned()))
+            .ok_or_else(|| format!("{text:?} is not a web origin: write one such as https://play.example.com"))
     }
 }
 
