@@ -68,7 +68,7 @@ pub trait InternalRegistry: Send + Sync {
 
     /// The clock that the backend shares with its server.
     fn backend_clock(&self) -> &Clock;
-    /// Why a server whose rooms sleep must not be the first to register here, and what to do about it.
+    /// Why rooms must not begin to sleep here, and what to do about it.
     async fn objection_to_sleep(&self) -> AdapterResult<Option<String>> {
         Ok(None)
     }

@@ -53,7 +53,7 @@ mod link;
 mod load;
 mod local_server;
 mod old_failures;
-mod operators;
+pub(crate) mod operators;
 mod options;
 mod overload_policy;
 mod placement;

@@ -30,6 +30,7 @@ use crate::{
 const ORDER_MAX: Duration = Duration::from_secs(5);
 /// How long to wait for a kicked player to leave. If the player is in a room, the room's server responds at once.
 const KICK_MAX: Duration = Duration::from_secs(2);
+pub(crate) const BAN_PREFIX: &str = "roomraft:ban:";
 /// Attempt limit and retry interval for a ban that races with other bans of the same player.
 const BAN_ATTEMPTS: usize = 20;
 const BAN_PAUSE: Duration = Duration::from_millis(50);
@@ -229,7 +230,7 @@ fn unconfirmed(error: AdapterError) -> AdapterError {
 }
 
 fn ban_key(player_id: &PlayerId) -> String {
-    format!("roomraft:ban:{player_id}")
+    format!("{BAN_PREFIX}{player_id}")
 }
 
 /// Waits for the first event that `find` maps to `Some`. Returns `None` on timeout.

@@ -20,14 +20,18 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// Interval for repeating the declarations to Redis, which may lose them in a failover.
 const REPEAT: Duration = Duration::from_mins(1);
 
-/// Fails if a type sleeps, and the backend is new and would lose its rooms.
+/// Fails if a type sleeps, the backend would lose its rooms, and none has slept there before.
 pub(super) async fn refuse_unsafe_sleep(local: &LocalServer) -> AdapterResult<()> {
     let Some(registry) = local.adapter.internal() else { return Ok(()) };
     let Some(objection) = registry.objection_to_sleep().await? else { return Ok(()) };
     let sleeps =
         |name: &RoomType| local.types.definition(name).is_some_and(|of| of.sleep_rule() != SleepRule::StayAwake);
-    let sleeping = local.types.specs().into_keys().find(sleeps);
-    sleeping.map_or(Ok(()), |name| Err(AdapterError::Startup(format!("room type {}: {objection}", name.defined()))))
+    let sleeping: Vec<_> = local.types.specs().into_keys().filter(sleeps).collect();
+    let has_slept = join_all(sleeping.iter().map(|name| registry.needs_sleep_rule(name, Consistency::Linearizable)));
+    // A shard that is down must not keep a running deployment from restarting.
+    let is_new = has_slept.await.iter().all(|answer| matches!(answer, Ok(false)));
+    let refused = sleeping.first().filter(|_| is_new);
+    refused.map_or(Ok(()), |name| Err(AdapterError::Startup(format!("room type {}: {objection}", name.defined()))))
 }
 
 /// Keeps this server's rules declared. Returns only if the adapter cannot store them.

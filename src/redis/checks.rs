@@ -79,7 +79,7 @@ impl Check {
                 }
                 self.flaw = flaw;
             }
-            Err(reason) if self.failures == 1 => tracing::info!("{reason}"),
+            Err(reason) if self.failures == 1 => tracing::warn!("{reason}"),
             _ => {}
         }
         self

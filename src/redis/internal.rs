@@ -56,7 +56,7 @@ impl Core {
     async fn scan_idempotency_keys(&self) -> AdapterResult<Vec<(Arc<str>, KeyEntry)>> {
         let link = self.link()?;
         let mut entries = Vec::new();
-        for key in link.scan(&idempotency_prefix(&self.options.prefix)).await? {
+        for key in link.scan(&idempotency_prefix(&self.options.prefix), "").await? {
             let Some(hash) = idempotency_hash(&self.options.prefix, &key) else { continue };
             let fields = link.query(redis::cmd("HMGET").arg(&key).arg("final").arg("text")).await?;
             // It may have expired meanwhile.

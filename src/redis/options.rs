@@ -1,6 +1,6 @@
 //! Options of the Redis backend, and their checks.
 
-use std::{collections::BTreeSet, fmt, ops::RangeInclusive, sync::Arc, time::Duration};
+use std::{borrow::Cow, collections::BTreeSet, fmt, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use redis::{ClientTlsConfig, ConnectionAddr, ConnectionInfo, IntoConnectionInfo, TlsCertificates};
 
@@ -152,7 +152,14 @@ pub(crate) fn urls_problem(urls: &[String]) -> Option<String> {
         parsed.is_ok_and(|info| !matches!(info.addr(), ConnectionAddr::Unix(_)))
     };
     if let Some(bad) = urls.iter().position(|url| !usable(url)) {
-        return Some(format!("Redis URL number {} is not usable: {form}", bad + 1));
+        return Some(format!("Redis URL number {} is not usable: {form}, and percent-encode the password", bad + 1));
+    }
+    let is_obeyed = |(name, _): &(Cow<'_, str>, Cow<'_, str>)| ["sentinel_master", "protocol"].contains(&&**name);
+    let parsed = urls.iter().filter_map(|url| redis::parse_redis_url(url));
+    // The names are not shown: they may be the rest of a password.
+    if let Some(bad) = parsed.into_iter().position(|url| !url.query_pairs().all(|pair| is_obeyed(&pair))) {
+        let fix = "in place of ?db=2 write /2, and in place of ?ssl=true write rediss:// for TLS";
+        return Some(format!("Redis URL number {} has a parameter that would be ignored: {fix}", bad + 1));
     }
     let names = sentinel_masters(urls);
     (names.len() > 1 || names.contains("")).then(|| "sentinel_master must be one name, the same in all URLs".to_owned())

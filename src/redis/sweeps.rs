@@ -3,7 +3,7 @@
 //! No key has a TTL, since a full Redis may evict such keys. Each key prefix lists its deadlines instead (`base.lua`).
 //! Ticks sweep the shards and the servers' slot. All other prefixes are spread over the slots, so one list has those
 //! that need a sweep (`sweeps.lua`). An adapter adds to it once a second, so that no lock waits for the list's slot. A
-//! crash therefore leaves the keys of its last second in Redis.
+//! crash loses the prefixes of its last second, so the list also has its own prefix, whose sweep searches Redis for all.
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,9 +24,14 @@ use crate::{adapter::AdapterResult, util::task::join_all};
 const PERIOD: Duration = Duration::from_secs(1);
 /// How many prefixes one call lists or takes: heartbeats wait while it runs.
 const BATCH: usize = 250;
+/// When a search follows an adapter's start, which may follow a crash. Starts within that time share one.
+const FIRST_SEARCH_MS: u64 = 10_000;
+/// A search takes time in proportion to all keys of the database.
+const SEARCH_EVERY_MS: u64 = 3_600_000;
 
 /// Lists this adapter's prefixes. Never returns.
 pub(super) async fn keep_listing(core: Arc<Core>) {
+    core.unlisted.note(sweeps_base(&core.options.prefix), FIRST_SEARCH_MS);
     loop {
         sleep(PERIOD).await;
         core.list_prefixes().await;
@@ -90,8 +95,21 @@ impl Core {
 
     /// Returns the milliseconds until the next deadline under this prefix, if it has one.
     async fn sweep_prefix(&self, base: &str) -> AdapterResult<Option<u64>> {
+        if base == sweeps_base(&self.options.prefix) {
+            return self.list_all_prefixes().await.map(|()| Some(SEARCH_EVERY_MS));
+        }
         let next = self.sweeps_call(base, &arguments!({ "op": "sweep_prefix" })).await?.texts()?;
         Ok(next.first().and_then(|left_ms| left_ms.parse().ok()))
+    }
+
+    async fn list_all_prefixes(&self) -> AdapterResult<()> {
+        const DEADLINES: &str = "expiries";
+        let keys = self.link()?.scan(&format!("{}{{", self.options.prefix), &format!("}}:{DEADLINES}")).await?;
+        let due: Vec<_> = keys.iter().filter_map(|key| Some((key.strip_suffix(DEADLINES)?.to_owned(), 0))).collect();
+        for batch in due.chunks(BATCH) {
+            self.schedule(batch, &[]).await?;
+        }
+        Ok(())
     }
 
     async fn schedule(&self, due: &[(String, u64)], swept: &[&str]) -> AdapterResult<()> {

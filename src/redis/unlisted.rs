@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use super::scripts::arguments::time;
 
-/// How many prefixes may wait while the list is unavailable. Further ones are never swept.
+/// How many prefixes may wait while the list is unavailable. Further ones wait for the next search.
 const UNLISTED_MAX: usize = 100_000;
 
 /// Each prefix with the milliseconds until its sweep.

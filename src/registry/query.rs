@@ -134,6 +134,12 @@ impl Registry {
         self.locks.get(key).copied()
     }
 
+    /// Lists the locks whose keys begin with `prefix`.
+    #[cfg(feature = "cli")]
+    pub(crate) fn locks_under<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, LockRecord)> {
+        self.locks.iter().filter(move |(key, _)| key.starts_with(prefix)).map(|(key, lock)| (&**key, *lock))
+    }
+
     /// Returns the metadata of a room's snapshot.
     pub fn snapshot_meta(&self, room_id: &RoomId) -> Option<&SnapshotMeta> {
         self.room_record(room_id)?.snapshot.as_ref()

@@ -100,6 +100,7 @@ async fn record(adapter: &RedisAdapter, room_id: &str) -> Option<RoomRegistratio
 async fn move_to_redis_copies_each_room_only_once() {
     let game = Move::new().await;
     game.expect("move-to-redis", 1, "`roomraft drain` on s1");
+    game.expect("kick cheater --ban 60", 0, "");
     game.expect("drain", 0, "2 parked");
     game.expect("move-to-redis --dry-run", 0, "2 rooms would be copied");
     game.expect("move-to-redis --dry-run --room-snapshot-bytes-max 9", 1, "raise --room-snapshot-bytes-max");
@@ -108,6 +109,8 @@ async fn move_to_redis_copies_each_room_only_once() {
     game.expect("move-to-redis", 0, "2 rooms copied");
     game.rejoin().await.kill();
     let adapter = game.adapter().await;
+    let ban = adapter.lock_holder("roomraft:ban:cheater", Consistency::Linearizable).await.expect("Redis answers");
+    assert!(ban.is_some_and(|ban| (3000..=3600).contains(&ban.left.as_secs())), "{ban:?}");
     let room = record(&adapter, &game.rooms[0]).await.expect("it was copied");
     adapter.unregister_room(&room.room_epoch(), "the match is over").await.expect("disposed of");
     game.expect("move-to-redis", 0, "0 rooms copied, 1 already in Redis, 1 copied earlier");

@@ -4,7 +4,7 @@
 
 mod report;
 
-use std::{collections::BTreeSet, fmt::Display, fs::File, path::PathBuf};
+use std::{collections::BTreeSet, fmt::Display, fs::File, path::PathBuf, time::Duration};
 
 use clap::Args;
 use futures_util::{StreamExt, stream};
@@ -22,6 +22,8 @@ use crate::{
         AdapterError, Consistency, DistributedAdapter, Inventory, MemoryAdapter, ROOMS_IN_FLIGHT, Transfer,
         decode_snapshot,
     },
+    clock::Clock,
+    manager::operators::BAN_PREFIX,
     model::{NodeId, RoomRegistration},
     node::config::RedisArguments,
     raft::{send_backup_snapshots, verify_open_backup},
@@ -112,11 +114,21 @@ async fn copy(
     let transfer = Transfer { source, target: &*target, carrier_id, bytes_max: options.snapshots.bytes_max };
     let mut report = Report::new(source.rooms.len(), dry_run);
     let copied = transfer.run(saved.boxed(), &mut |room_id, fate| report.add(room_id, fate)).await;
+    let copied = if copied.is_ok() && !dry_run { copy_bans(registry, &*target).await } else { copied };
     // It has the copied keys deleted when their time is over.
     let disconnected = target.disconnect().await;
     copied.and(disconnected).map_err(|error| interrupted(&error))?;
     reader.await.map_err(unreadable)?.map_err(unreadable)?;
     Ok(report)
+}
+
+/// A ban that Redis has already stays as it is.
+async fn copy_bans(registry: &Registry, target: &dyn DistributedAdapter) -> Result<(), AdapterError> {
+    let now_ms = Clock::default().wall_ms();
+    for (key, ban) in registry.locks_under(BAN_PREFIX).filter(|(_, ban)| ban.deadline_ms > now_ms) {
+        target.acquire_lock(key, Duration::from_millis(ban.deadline_ms - now_ms)).await?;
+    }
+    Ok(())
 }
 
 async fn connect(options: &RedisOptions, dry_run: bool) -> Result<Box<dyn DistributedAdapter>, AdapterError> {

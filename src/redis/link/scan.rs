@@ -11,9 +11,10 @@ use crate::adapter::{AdapterError, AdapterResult};
 const PAGE: u32 = 1000;
 
 impl Link {
-    /// Lists the keys that begin with `prefix`. Takes time in proportion to all keys of the database.
-    pub(in crate::redis) async fn scan(&self, prefix: &str) -> AdapterResult<BTreeSet<String>> {
-        let pattern: String = prefix.chars().flat_map(|letter| ['\\', letter]).chain(['*']).collect();
+    /// Lists the keys that begin with `prefix` and end with `suffix`. Takes time in proportion to all keys of the database.
+    pub(in crate::redis) async fn scan(&self, prefix: &str, suffix: &str) -> AdapterResult<BTreeSet<String>> {
+        let literal = |text: &str| text.chars().flat_map(|letter| ['\\', letter]).collect::<String>();
+        let pattern = format!("{}*{}", literal(prefix), literal(suffix));
         let mut keys = BTreeSet::new();
         // Connects, so that a cluster's router is there.
         self.query(&redis::cmd("PING")).await?;
