@@ -3,10 +3,14 @@
 use std::path::Path;
 
 use serde::{Deserialize, de::value::MapDeserializer};
-use serde_json::{Map, Value};
 use toml::de::DeTable;
 
-use super::{ConfigError, NodeArguments, arguments::flag_names, names::leading_name};
+use super::{
+    ConfigError, NodeArguments,
+    arguments::flag_names,
+    names::leading_name,
+    stray_text::{check_file, given_values},
+};
 use crate::util::saved_text::{flaw::is_invisible, text_file};
 
 /// Merges the `--config` file, if any, with the flags. Flags take precedence.
@@ -20,6 +24,7 @@ pub(super) fn merge(flags: &NodeArguments, path: &Path, text: &str) -> Result<No
     let fix = "write key = \"text\" or key = 1, with the flags of `roomraft node --help` as keys, without the dashes in front";
     // Unknown keys are refused before the flags are merged.
     let file = parse(text).map_err(|error| ConfigError::file(path, toml_problem(text, &error), fix))?;
+    check_file(path, &file)?;
     let merged = given_values(&file).and_then(|mut values| {
         values.extend(given_values(flags)?);
         NodeArguments::deserialize(MapDeserializer::new(values.into_iter()))
@@ -44,13 +49,6 @@ pub(super) fn without<'n>(
 fn parse(text: &str) -> Result<NodeArguments, toml::de::Error> {
     let entries = DeTable::parse(text)?.into_inner().into_iter().map(|(key, value)| (key.into_inner(), value));
     NodeArguments::deserialize(MapDeserializer::new(entries))
-}
-
-/// Returns the settings that have a value, as a JSON map. Fails if a path is not UTF-8.
-pub(super) fn given_values(arguments: &NodeArguments) -> serde_json::Result<Map<String, Value>> {
-    let mut values: Map<_, _> = serde_json::from_value(serde_json::to_value(arguments)?)?;
-    values.retain(|_, value| !value.is_null());
-    Ok(values)
 }
 
 /// Describes a TOML error by line number and key. Omits the value, which may contain a password.

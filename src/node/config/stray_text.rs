@@ -1,12 +1,10 @@
-//! Refuses flags and variables with stray quotes, line endings or similar text, which usually comes from env files.
-//!
-//! The TOML file has its own quoting, so its strings count as they are.
+//! Refuses settings with stray quotes, line endings or similar text, which usually comes from env files and templates.
 
 use std::path::Path;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
-use super::{ConfigError, NodeArguments, file::given_values, names::variable_of};
+use super::{ConfigError, NodeArguments, names::variable_of};
 use crate::util::saved_text::flaw;
 
 /// Settings whose parsers ignore white space around the value or its items.
@@ -23,6 +21,18 @@ const TRIMMED: [&str; 10] = [
     "trusted-proxies",
 ];
 
+/// Servers that have run with stray text in these find their data only with it.
+const KEPT_IN_FILE: [&str; 2] = ["redis-prefix", "redis-channel"];
+
+pub(super) fn check_file(path: &Path, file: &NodeArguments) -> Result<(), ConfigError> {
+    let mut values =
+        given_values(file).unwrap_or_default().into_iter().filter(|(name, _)| !KEPT_IN_FILE.contains(&&**name));
+    values.try_for_each(|(name, value)| match in_value(&name, &value) {
+        Some(problem) => Err(ConfigError::file(path, format!("{name} {problem}"), fix(&name))),
+        None => Ok(()),
+    })
+}
+
 pub(super) fn check(flags: &NodeArguments) -> Result<(), ConfigError> {
     let config = flags.config.as_deref().and_then(Path::to_str).map(|path| ("config".to_owned(), path.into()));
     for (name, value) in given_values(flags).unwrap_or_default().into_iter().chain(config) {
@@ -31,6 +41,13 @@ pub(super) fn check(flags: &NodeArguments) -> Result<(), ConfigError> {
         }
     }
     Ok(())
+}
+
+/// Returns the settings that have a value, as a JSON map. Fails if a path is not UTF-8.
+pub(super) fn given_values(arguments: &NodeArguments) -> serde_json::Result<Map<String, Value>> {
+    let mut values: Map<_, _> = serde_json::from_value(serde_json::to_value(arguments)?)?;
+    values.retain(|_, value| !value.is_null());
+    Ok(values)
 }
 
 fn in_value(name: &str, value: &Value) -> Option<&'static str> {

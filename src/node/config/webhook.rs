@@ -26,7 +26,14 @@ pub(crate) struct WebhookConfig {
 }
 
 pub(super) fn webhook(url: Option<&str>) -> Result<Option<WebhookConfig>, ConfigError> {
-    let Some(url) = url.filter(|url| !url.is_empty()) else { return Ok(None) };
+    let Some(url) = url else { return Ok(None) };
+    if url.is_empty() {
+        return Err(ConfigError::flag(
+            "webhook",
+            "empty, which would drop all results",
+            "give its URL, or remove the setting",
+        ));
+    }
     let url = url.parse::<Uri>().ok().filter(|url| matches!(url.scheme_str(), Some("http" | "https")));
     let url =
         url.ok_or_else(|| ConfigError::flag("webhook", "not a URL", "give one that begins with https:// or http://"))?;

@@ -67,7 +67,7 @@ impl Contents {
 #[non_exhaustive]
 pub enum RecoveryError {
     /// The backup cannot be read, or is damaged.
-    #[error("{path} cannot be used: {source}. Take another backup")]
+    #[error("{path} cannot be used: {source}. If it is compressed, unpack it first. Otherwise use another backup")]
     Backup {
         /// The file.
         path: PathBuf,
