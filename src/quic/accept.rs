@@ -104,9 +104,6 @@ async fn accept(
         Ok(Ok(None)) => debug!(%from, "the other side abandoned a handshake"),
         Ok(Ok(Some((connection, Ok(hello))))) => {
             debug!(%from, server = %hello.server_id, "another node is connected");
-            if hello.cluster_id.is_some() {
-                identity.note_caller(from);
-            }
             return Some((connection, hello));
         }
         Ok(Ok(Some((connection, Err(refusal))))) => {

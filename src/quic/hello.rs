@@ -102,9 +102,6 @@ pub enum Refusal {
     },
 }
 
-/// How many callers are remembered. One member is enough to join its cluster.
-const CALLERS_MAX: usize = 16;
-
 /// This node's identity. The cluster id may be set later. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Identity {
@@ -115,22 +112,13 @@ pub struct Identity {
     format: Arc<AtomicU32>,
     /// The latest refusal of an authenticated node of another cluster.
     foreign_refusal: Arc<RwLock<Option<(Instant, Refusal)>>>,
-    /// The addresses from which nodes of a cluster have connected.
-    callers: Arc<RwLock<BTreeSet<SocketAddr>>>,
 }
 
 impl Identity {
     /// Creates an identity. `cluster_id` is `None` for a node that has not joined a cluster.
     pub fn new(node_id: NodeId, server_id: ServerId, cluster_id: Option<ClusterId>) -> Self {
         let format = Arc::new(AtomicU32::new(FORMAT_MIN));
-        Self {
-            node_id,
-            server_id,
-            cluster: Arc::new(RwLock::new(cluster_id)),
-            format,
-            foreign_refusal: Arc::default(),
-            callers: Arc::default(),
-        }
+        Self { node_id, server_id, cluster: Arc::new(RwLock::new(cluster_id)), format, foreign_refusal: Arc::default() }
     }
 
     /// Returns the node id.
@@ -193,19 +181,6 @@ impl Identity {
             }
             _ => Ok(()),
         }
-    }
-
-    /// Records an accepted connection from a node that has a cluster.
-    pub(super) fn note_caller(&self, from: SocketAddr) {
-        let mut callers = self.callers.write();
-        if callers.len() < CALLERS_MAX {
-            callers.insert(SocketAddr::new(from.ip().to_canonical(), from.port()));
-        }
-    }
-
-    /// Returns the addresses of the first such nodes. A node dials from the port at which it listens.
-    pub(crate) fn callers(&self) -> Vec<String> {
-        self.callers.read().iter().map(ToString::to_string).collect()
     }
 
     /// Returns the latest refusal of a node of another cluster, until it is a minute old.

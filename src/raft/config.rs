@@ -20,8 +20,8 @@ pub struct RaftConfig {
     /// `[::]`.
     pub advertise: Option<String>,
     /// Addresses of the other nodes, as `host:port`. The list may include this node, and a host name may resolve to
-    /// several nodes. An empty list creates a single-node cluster. Unless it listens on loopback, a new node first waits
-    /// 5 s, and joins a cluster that dials it in that time.
+    /// several nodes. An empty list creates a single-node cluster. A new node refuses that unless it listens on loopback
+    /// or `bootstrap_expect` is 1: it could be a cluster's first node, back with a new disk.
     pub peers: Vec<String>,
     /// The number of new nodes, including this one, required to form the cluster. Must be at least a majority of the
     /// listed nodes. Defaults to the number of distinct peers plus this node. If a host name resolves to several

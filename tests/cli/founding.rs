@@ -19,21 +19,18 @@ async fn member_count(node: &Node) -> usize {
 }
 
 #[tokio::test]
-async fn first_node_on_a_new_disk_joins_the_cluster_that_dials_it() {
-    let mut cluster = Cluster::started(3, &[]).await;
-    let mut first = without_peers(&cluster, &cluster.nodes[0].listen);
-    cluster.nodes[0].kill();
-    std::fs::remove_dir_all(&first.data_dir).expect("a new disk");
-    first.start();
-    first.ready().await;
-    assert!(member_count(&first).await >= 3, "{}", first.log());
-}
-
-#[tokio::test]
-async fn first_node_that_no_cluster_dials_founds_one_for_those_that_wait() {
+async fn node_without_peers_founds_a_reachable_cluster_only_when_told_to() {
     let (cluster, address) = (Cluster::new(0, &[]), free_address().to_string());
     let secret = cluster.folder.path().join("secret").display().to_string();
     let mut first = without_peers(&cluster, &address);
+    first.start();
+    assert!(!first.exit().await.success() && first.log().contains("give --peers"), "{}", first.log());
+
+    let mut first = first.with(&["--bootstrap-expect", "1"]);
+    first.start();
+    first.ready().await;
+    first.kill();
+    first.remove_flag("--bootstrap-expect");
     let mut second = Node::new(cluster.folder.path(), "s2").with(&["--secret-file", &secret, "--peers", &address]);
     first.start();
     second.start();

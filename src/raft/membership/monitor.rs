@@ -134,8 +134,8 @@ impl MemberMonitor {
         }
     }
 
-    /// A node without peers forms a new cluster if it has lost its disk, and its former cluster does not reach it in
-    /// time. The only sign is that the latter connects later.
+    /// A node that may found a cluster alone does so again if it has lost its disk. The only sign is that its former
+    /// cluster connects.
     fn refusal_while_alone(&self, member_count: usize) -> Option<String> {
         let refusal = self.links.recent_foreign_refusal().filter(|_| member_count == 1)?;
         Some(format!("this node is a cluster of one, and another cluster tries to reach it: {refusal}"))

@@ -24,9 +24,6 @@ use crate::{
 const CACHE_FOR: Duration = Duration::from_millis(500);
 /// How long a caller waits for a DNS lookup. A slower lookup continues, and a later caller gets its result.
 const LOOKUP_MAX: Duration = Duration::from_millis(100);
-/// How long a new node without peers waits for a cluster that knows its address. Members dial a silent address every 4 s
-/// at the least.
-const LISTEN_FOR: Duration = Duration::from_secs(5);
 /// The address of the machine's own host name in `/etc/hosts` on Debian and Ubuntu.
 const OWN_HOST: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
 
@@ -35,7 +32,6 @@ pub(in crate::raft) struct Discovery {
     names: Vec<(String, Name)>,
     local: SocketAddr,
     bootstrap_expect: Option<usize>,
-    started_at: Instant,
     own: Mutex<Own>,
     cache: Mutex<Option<(Instant, Arc<[Entry]>)>>,
 }
@@ -51,14 +47,7 @@ impl Discovery {
     /// Sets up discovery of the peers in `config`. `local` is the address of this node's socket.
     pub(in crate::raft) fn new(config: &RaftConfig, own: Own, local: SocketAddr) -> Self {
         let names = config.other_peers(&own.member.addr).into_iter().map(|peer| (peer, Name::default())).collect();
-        Self {
-            names,
-            local,
-            bootstrap_expect: config.bootstrap_expect,
-            started_at: Instant::now(),
-            own: Mutex::new(own),
-            cache: Mutex::default(),
-        }
+        Self { names, local, bootstrap_expect: config.bootstrap_expect, own: Mutex::new(own), cache: Mutex::default() }
     }
 
     /// This node's identity, with the current number of expected nodes.
@@ -95,15 +84,12 @@ impl Discovery {
     }
 
     /// Whether this may be the first node of a cluster on other machines, back with a new disk.
-    pub(super) fn listens_for_cluster(&self) -> bool {
-        self.names.is_empty() && !self.local.ip().is_loopback()
+    pub(super) fn may_have_lost_cluster(&self) -> bool {
+        self.names.is_empty() && !self.local.ip().is_loopback() && self.bootstrap_expect != Some(1)
     }
 
     /// Returns why a cluster that this node founds now could be a second one.
     pub(super) fn doubt(&self, entries: &[Entry], answers: &BTreeMap<String, NodeNumber>) -> Option<String> {
-        if self.listens_for_cluster() && self.started_at.elapsed() < LISTEN_FOR {
-            return Some("this node has no peers, and listens for a cluster that knows its address".to_owned());
-        }
         // DNS may give each group of nodes another part of the answer.
         let shared = entries.iter().find(|entry| answering_nodes(&entry.addresses, answers).len() > 1);
         let name = &shared.filter(|_| self.bootstrap_expect.is_none())?.name;

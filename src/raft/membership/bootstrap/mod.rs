@@ -19,7 +19,7 @@
 //!
 //! A host name may resolve to this node or to several nodes, so [`count`] derives the number of listed nodes from their
 //! answers. That number is only a lower bound for a name of several nodes, which therefore founds nothing unless the
-//! operator has stated how many to expect. A node without peers joins a cluster that dials it before it has founded one.
+//! operator has stated how many to expect. A node without peers founds one only on loopback, or if it is told to.
 //!
 //! [`decide`] is pure; `Bootstrapper` asks the peers and carries out the decision.
 

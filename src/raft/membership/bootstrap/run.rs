@@ -49,6 +49,12 @@ pub(in crate::raft) enum BootstrapError {
     /// Every reachable peer rejects this node.
     #[error("every reachable peer refuses this node: {0}")]
     Refused(String),
+    /// The node would found a cluster that others can reach, although they may have one.
+    #[error(
+        "the data directory is empty and --peers names no other node, so this node could found a second cluster: give \
+         --peers. To found a cluster alone, listen on loopback, or set --bootstrap-expect 1 for this start only"
+    )]
+    NoPeers,
     /// The record of this node's cluster cannot be written to disk.
     #[error("cannot save this node's binding to a cluster in its data directory: {0}")]
     Disk(String),
@@ -96,6 +102,9 @@ impl Bootstrapper {
             if let Binding::Member { cluster_id } = binding {
                 return Ok(cluster_id);
             }
+            if binding == Binding::Fresh && self.former_peers.is_empty() && self.discovery.may_have_lost_cluster() {
+                return Err(BootstrapError::NoPeers);
+            }
             let found = self.ask_peers(&binding).await;
             if !found.present.is_empty() || found.refusals.is_empty() {
                 refused_since = None;
@@ -133,7 +142,6 @@ impl Bootstrapper {
         let entries = self.discovery.entries().await;
         let mut addresses: BTreeSet<String> = entries.iter().flat_map(|entry| &entry.addresses).cloned().gather();
         addresses.extend(self.former_peers.iter().cloned());
-        addresses.extend(self.callers());
         if let Binding::Pledged { founder_address, .. } = binding {
             addresses.insert(founder_address.clone());
         }
@@ -162,16 +170,7 @@ impl Bootstrapper {
         }
         self.discovery.count(&entries, &answers);
         found.doubt = self.discovery.doubt(&entries, &answers);
-        // Read them again: one may have connected meanwhile.
-        if let Some(caller) = self.callers().first() {
-            found.doubt = Some(format!("a cluster has dialled this node from {caller}: give --peers its members"));
-        }
         found
-    }
-
-    /// The nodes that stand in for `--peers`, if there are none: those of a cluster that knows this node's address.
-    fn callers(&self) -> Vec<String> {
-        if self.discovery.listens_for_cluster() { self.identity.callers() } else { Vec::new() }
     }
 
     /// Decides and performs the next bootstrap step. Returns the reason if the node must wait.
