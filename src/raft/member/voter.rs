@@ -61,10 +61,12 @@ impl Voter {
         Ok(VoteResponse::new(state.vote, state.last, granted))
     }
 
-    /// Decides a real vote. In a leadership transfer, a live leader is no reason to refuse.
+    /// Decides a real vote. In a transfer of this node's leader, that it lives is no reason to refuse.
     pub(super) async fn vote(&self, request: VoteRequest<TypeConfig>, is_transfer: bool) -> Voted {
         let state = self.state().await?;
-        if self.has_leader(&state) && !is_transfer {
+        // A transfer begins the term after its leader's. That of an earlier leader must not depose the present one.
+        let is_authorized = is_transfer && request.vote.leader_id.term == state.vote.leader_id.term + 1;
+        if self.has_leader(&state) && !is_authorized {
             return Ok(VoteResponse::new(state.vote, state.last, false));
         }
         // Claim a transfer only to make openraft skip its own check for a live leader.
