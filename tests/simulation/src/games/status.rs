@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 
 use super::{Shared, socket::Socket};
-use crate::{rules::statuses::Status, server::Server};
+use crate::{rules::statuses::Status, server::Server, world::Rules};
 
 const PERIOD: Duration = Duration::from_secs(1);
 
@@ -16,10 +16,13 @@ pub(super) fn start(shared: &Arc<Shared>) {
 }
 
 async fn poll(shared: Arc<Shared>, node: usize) {
+    let nodes = shared.nodes;
     loop {
         sleep(PERIOD).await;
         let at_ms = shared.world.now_ms();
-        let Some(problems) = Socket::connect(&shared, node).call(|server, _| problems(server)).await else { continue };
+        let Some(problems) = Socket::connect(&shared, node).call(move |server, _| problems(server, nodes)).await else {
+            continue;
+        };
         for problem in &problems {
             shared.world.print_once(&format!("the status says: {problem}"));
         }
@@ -28,7 +31,7 @@ async fn poll(shared: Arc<Shared>, node: usize) {
 }
 
 /// Lists each kind of problem once for each room that it names.
-async fn problems(server: Arc<Server>) -> Vec<String> {
+async fn problems(server: Arc<Server>, nodes: usize) -> Vec<String> {
     let mut problems = Vec::new();
     for finding in server.manager.health().await {
         problems.extend(finding.rooms.is_empty().then(|| format!("{:?}", finding.kind)));
@@ -36,9 +39,14 @@ async fn problems(server: Arc<Server>) -> Vec<String> {
     }
     // A stop without a majority leaves files, which only an operator removes.
     problems.retain(|problem| problem != "LostRooms");
-    // Beside nodes without partners, too few witnesses may be left for good.
-    if server.world.rules(|rules| !rules.timelines.loners.is_empty()) {
+    if server.world.rules(|rules| lacks_witnesses_for_good(rules, nodes)) {
         problems.retain(|problem| problem != "NoWitnesses");
     }
     problems
+}
+
+/// Whether a watched node has no partners, or fewer than two other nodes could watch it.
+fn lacks_witnesses_for_good(rules: &Rules, nodes: usize) -> bool {
+    let loners = &rules.timelines.loners;
+    rules.witnesses.watched.iter().any(|node| loners.contains(node) || nodes - loners.len() < 3)
 }
