@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::sync::Notify;
 
 use crate::{
-    model::{RoomId, RoomType, RoomTypeSpec},
+    model::{RoomId, RoomKind, RoomType, RoomTypeSpec},
     registry::SleepRule,
     room::{HostedRoom, JoinError, RoomConfig},
     util::{gather::Gather, log_limit::log_limited},
@@ -75,20 +75,21 @@ impl RoomTypes {
         if types.keys().filter(is_other_kind).any(|other| other.defined() == name.defined()) {
             return Err("a single room, named rooms and a room type cannot have the same name".to_owned());
         }
-        types.insert(name, self.new_definition(config, factory));
+        let definition = self.new_definition(name.kind(), config, factory);
+        types.insert(name, definition);
         self.has_changed.store(true, Ordering::Release);
         Ok(())
     }
 
     /// Wraps `factory`, to read the type's sleep rule from the first room that it makes.
-    fn new_definition(&self, config: RoomConfig, factory: Factory) -> Definition {
+    fn new_definition(&self, kind: RoomKind, config: RoomConfig, factory: Factory) -> Definition {
         let sleep_rule = Arc::new(OnceLock::new());
         let known = Arc::clone(&sleep_rule);
         let found = Arc::clone(&self.sleep_found);
         let factory = Arc::new(move || {
             let room = factory();
             if known.get().is_none()
-                && let Ok(rule) = catch_unwind(AssertUnwindSafe(|| room.hooks().saving().sleep_rule()))
+                && let Ok(rule) = catch_unwind(AssertUnwindSafe(|| room.hooks().saving().of_kind(kind).sleep_rule()))
                 && known.set(rule).is_ok()
                 && rule != SleepRule::StayAwake
             {

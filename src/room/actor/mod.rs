@@ -257,6 +257,10 @@ impl RoomActor {
         let core = handle.core();
         // `saving` is game code and may panic.
         let saving = guard_call(HookOf(handle.room_type(), "saving"), || room.hooks().saving()).unwrap_or_default();
+        let saving = saving.of_kind(core.saved_type.kind());
+        if let Err(problem) = saving.check() {
+            log_limited!(error, room_type = %handle.room_type(), "{problem}");
+        }
         Self {
             timers: Timers::new(core.config.tick_rate, saving.snapshot_interval.unwrap_or(shared.snapshot_interval)),
             copying: Copying::new(&shared, handle.core_arc(), saving),

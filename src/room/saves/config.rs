@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use crate::{clock::millis, registry::SleepRule};
+use crate::{clock::millis, model::RoomKind, registry::SleepRule};
 
 /// Maximum number of copies per second.
 const COPY_RATE_MAX: u32 = 100;
+
+const NAMED_SLEEP_AFTER: Duration = Duration::from_mins(1);
 
 /// Settings for how often a room is copied to its standby, how often it is saved, and when it sleeps. Set them per room
 /// type with [`Room::SAVING`] or [`RoomHooks::saving`](crate::room::RoomHooks::saving).
@@ -38,7 +40,8 @@ impl Default for SaveConfig {
 }
 
 impl SaveConfig {
-    /// Returns the defaults: ten copies a second, the server's snapshot interval, and no sleep.
+    /// Returns the defaults: ten copies a second, the server's snapshot interval, and no sleep, except that a named room
+    /// sleeps after a minute.
     pub const fn new() -> Self {
         Self { copy_rate: 10, snapshot_interval: None, sleep_after: None, expire_after: None }
     }
@@ -61,7 +64,8 @@ impl SaveConfig {
     }
 
     /// Lets a room [sleep](crate::guide::lasting_rooms#sleep) once it has been empty for this time. It is then not disposed of
-    /// for being empty, whatever [`RoomConfig::auto_dispose`](crate::room::RoomConfig::auto_dispose) says.
+    /// for being empty, whatever [`RoomConfig::auto_dispose`](crate::room::RoomConfig::auto_dispose) says. With
+    /// `Duration::MAX` it never sleeps.
     #[must_use]
     pub const fn sleep_after(mut self, empty_for: Duration) -> Self {
         self.sleep_after = Some(empty_for);
@@ -76,9 +80,19 @@ impl SaveConfig {
         self
     }
 
+    /// Adds the default of a named room. Otherwise each key that was ever used would keep a place on a server.
+    pub(crate) fn of_kind(self, kind: RoomKind) -> Self {
+        Self { sleep_after: self.sleep_after.or((kind == RoomKind::Named).then_some(NAMED_SLEEP_AFTER)), ..self }
+    }
+
+    pub(crate) fn check(self) -> Result<(), &'static str> {
+        let is_idle = self.expire_after.is_some() && self.sleep_after.is_none();
+        if is_idle { Err("only rooms that sleep expire: set `sleep_after` too") } else { Ok(()) }
+    }
+
     pub(crate) fn sleep_rule(self) -> SleepRule {
         match (self.sleep_after, self.expire_after) {
-            (None, _) => SleepRule::StayAwake,
+            (None, _) | (Some(Duration::MAX), None) => SleepRule::StayAwake,
             (Some(_), None) => SleepRule::Keep,
             (Some(_), Some(asleep_for)) => SleepRule::ExpireAfter(millis(asleep_for).max(1)),
         }
