@@ -397,6 +397,14 @@ impl DistributedRoomManager {
         self.parts.local.adapter.rooms(query, Consistency::Local).await
     }
 
+    /// The same for players, who see a room only once it has started.
+    #[cfg(feature = "gateway")]
+    pub(crate) async fn listed_rooms(&self, query: &RoomQuery) -> AdapterResult<Vec<RoomRegistration>> {
+        self.adapter()
+            .filtered_rooms(query, &crate::model::RoomFilter { excludes_new: true, ..Default::default() })
+            .await
+    }
+
     /// Returns the room with this id, if it runs on this server.
     pub fn room(&self, room_id: &RoomId) -> Option<RoomHandle> {
         self.parts.hosting.table.room(room_id)

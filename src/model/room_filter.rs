@@ -1,10 +1,10 @@
-//! The operators' filters for lists of rooms.
+//! Filters for lists of rooms, beyond those of a query.
 
 use std::collections::BTreeSet;
 
 use icu_normalizer::ComposingNormalizerBorrowed;
 
-use super::{RoomId, RoomQuery, RoomRegistration};
+use super::{RoomId, RoomQuery, RoomRegistration, RoomState};
 
 /// Narrows a [`RoomQuery`], before its `limit` and `offset` apply.
 #[derive(Debug, Clone, Default)]
@@ -15,6 +15,8 @@ pub struct RoomFilter {
     pub has_failed: Option<bool>,
     /// Selects rooms by their id.
     pub search: Option<IdSearch>,
+    /// Leaves out the rooms whose `on_create` has yet to set their metadata.
+    pub excludes_new: bool,
 }
 
 impl RoomFilter {
@@ -22,6 +24,7 @@ impl RoomFilter {
         self.is_asleep.is_none_or(|wanted| wanted == room.is_asleep())
             && self.has_failed.is_none_or(|wanted| wanted == (room.server_id.is_none() && room.failure.is_some()))
             && self.search.as_ref().is_none_or(|search| search.matches(&room.room_id))
+            && !(self.excludes_new && room.state == RoomState::Creating)
     }
 
     /// Whether no sleeping room can match both this and `query`.

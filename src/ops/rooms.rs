@@ -80,7 +80,7 @@ async fn find_rooms(
 ) -> AdapterResult<Vec<RoomRegistration>> {
     let RoomsQuery { r#type, server, player, search, asleep, failed, limit, offset, .. } = asked;
     let query = RoomQuery { room_type: r#type, server_id: server, limit, offset, ..RoomQuery::default() };
-    let mut filter = RoomFilter { is_asleep: asleep, has_failed: failed, search: None };
+    let mut filter = RoomFilter { is_asleep: asleep, has_failed: failed, ..RoomFilter::default() };
     if player.is_some() {
         let mut seated = ids_of_rooms(adapter, player).await?;
         seated.retain(|room_id| ids.as_ref().is_none_or(|ids| ids.contains(room_id)));

@@ -145,7 +145,11 @@ pub(crate) fn shell(folder: &Path, script: &str) {
     let mut command = Command::new("bash");
     command.args(["-ec", &format!("PATH=$(dirname \"$1\"):$PATH\n{script}"), ROOT]).arg(binary()).current_dir(folder);
     // The check's own packages would hide one that the starter lacks.
-    command.env_remove("NODE_PATH").env("npm_config_audit", "false").env("npm_config_update_notifier", "false");
+    command
+        .env("XDG_CACHE_HOME", folder.join(".cache"))
+        .env_remove("NODE_PATH")
+        .env("npm_config_audit", "false")
+        .env("npm_config_update_notifier", "false");
     let ended = ended(command.output().expect("bash starts"));
     assert_eq!(ended.code, Some(0), "{script}\n{}{}", ended.stdout, ended.stderr);
 }

@@ -28,7 +28,7 @@ pub(in crate::gateway) async fn list(manager: &DistributedRoomManager, input: Li
     let limit = Some(input.limit.unwrap_or(usize::MAX).min(ROOMS_MAX + 1));
     let query = RoomQuery { limit, ..RoomQuery::from(input) };
     manager.adapter().fetch_batch().await;
-    let found = manager.query_distributed_rooms(&query).await?;
+    let found = manager.listed_rooms(&query).await?;
     let count = found.len();
     let rooms = fitting(found.into_iter().take(ROOMS_MAX).map(RoomInfo::from), BYTES_MAX);
     let next_offset = (rooms.len() < count).then(|| query.offset.unwrap_or(0) + rooms.len());

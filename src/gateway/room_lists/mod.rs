@@ -153,7 +153,7 @@ async fn update(manager: &DistributedRoomManager, lists: Vec<List>) -> Option<Du
     };
     counter!("roomraft_gateway_list_reads_total").increment(1);
     let began = Instant::now();
-    let records = manager.query_distributed_rooms(&query).await.ok()?;
+    let records = manager.listed_rooms(&query).await.ok()?;
     let mut busy = began.elapsed();
     for List { query, versions, .. } in lists {
         let began = Instant::now();

@@ -17,7 +17,7 @@ pub(super) fn keys(text: &str) -> Result<KeyFile, String> {
     if blocks.len() != text.matches("-----BEGIN").count() {
         return Err(DAMAGED.to_owned());
     }
-    let mut file = KeyFile { keys: Vec::new(), is_set: false, warning: None };
+    let mut file = KeyFile { keys: Vec::new(), is_set: false, warning: None, why_empty: None };
     for block in blocks {
         let key = match block.tag() {
             "CERTIFICATE" if !file.keys.is_empty() => {
