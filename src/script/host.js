@@ -58,10 +58,10 @@ const room = Object.freeze({
   get tick() { return call("tick") },
   get metadata() { return frozen(call("metadata")) },
   ...Object.fromEntries(METHODS.map((name) => [name, (/** @type {unknown[]} */ ...values) => call(name, ...values)])),
-  /** @param {unknown} type @param {unknown} data @param {Data} options */
-  broadcast(type, data, options = {}) {
+  /** @param {unknown} type @param {unknown} data @param {Data} options @param {unknown[]} more */
+  broadcast(type, data, options = {}, ...more) {
     // A mistake here would show the message to the player who must not see it.
-    if (kindOf(options) !== "object" || Object.keys(options).some((key) => key !== "except")) {
+    if (more.length > 0 || kindOf(options) !== "object" || Object.keys(options).some((key) => key !== "except")) {
       throw new TypeError("room.broadcast: the third argument must be { except: playerId }")
     }
     call("broadcast", type, data, options.except ?? "")
@@ -93,6 +93,32 @@ export function outline() {
 export function classFields(name) {
   const sample = sampleOf(/** @type {Data} */ (table.entries.get(name)))
   return Array.isArray(sample) ? [] : Object.keys(sample)
+}
+
+/**
+ * Only for an engine that no room uses.
+ * @param {string} name
+ */
+export function hidesFields(name) {
+  const entry = /** @type {Data} */ (table.entries.get(name))
+  let isKey = false
+  /** @param {Data} prototype @param {string} method */
+  const watch = (prototype, method) => {
+    const own = prototype[method]
+    prototype[method] = function (/** @type {unknown} */ key, /** @type {unknown} */ value) {
+      isKey ||= Object.getPrototypeOf(key) === entry.Class.prototype
+      return own.call(this, key, value)
+    }
+    return () => (prototype[method] = own)
+  }
+  const undo = [watch(WeakMap.prototype, "set"), watch(WeakSet.prototype, "add")]
+  try {
+    sampleOf(entry)
+  } catch {
+    // Private members are made before the body of the constructor runs.
+  }
+  undo.forEach((one) => one())
+  return isKey
 }
 
 /** @param {string} key @param {string} id @param {Data | null} login */

@@ -82,7 +82,7 @@ fn problem_of(refusal: Refusal) -> &'static str {
 pub(super) struct TimeLimit {
     /// Wall time would stop a healthy hook on a busy machine.
     pub(super) cpu_time: Duration,
-    problem: &'static str,
+    pub(super) problem: &'static str,
 }
 
 #[derive(Debug, Default)]

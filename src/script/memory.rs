@@ -6,6 +6,8 @@
 //! | twice the limit | the running hook is interrupted |
 //! | four times | large blocks are refused |
 //! | eight times | all blocks are refused |
+//!
+//! A restore has a higher limit, since it holds the parsed state, its notes and the new objects at once.
 #![expect(unsafe_code, reason = "rquickjs takes an allocator only through an unsafe trait")]
 
 use std::{
@@ -25,9 +27,9 @@ use super::limits::MEMORY_BYTES_MAX;
 
 /// QuickJS takes its small objects from pages of this size.
 const PAGE_BYTES: usize = 4096;
-const INTERRUPT_AT: usize = 2 * MEMORY_BYTES_MAX;
-const REFUSE_LARGE_AT: usize = 4 * MEMORY_BYTES_MAX;
-const REFUSE_ALL_AT: usize = 8 * MEMORY_BYTES_MAX;
+const RESTORE_BYTES_MAX: usize = 3 * MEMORY_BYTES_MAX;
+/// A restored state can be larger than the saved one was, which may have shared its strings.
+const RESTORED_BYTES_MAX: usize = 2 * MEMORY_BYTES_MAX;
 /// A room just below its limit may make this much garbage between two collections.
 const GARBAGE_BYTES_MIN: usize = MEMORY_BYTES_MAX / 4;
 
@@ -36,6 +38,8 @@ const GARBAGE_BYTES_MIN: usize = MEMORY_BYTES_MAX / 4;
 pub(super) struct Memory {
     bytes: AtomicUsize,
     after_collection: AtomicUsize,
+    /// What the limit has above [`MEMORY_BYTES_MAX`].
+    extra: AtomicUsize,
     /// Stays set, since an interrupted hook frees its locals.
     must_stop: AtomicBool,
 }
@@ -54,17 +58,37 @@ impl Memory {
 
     /// Whether the engine has exceeded its limit. Collects garbage if that may help, so call it between hooks.
     pub(super) fn is_used_up(&self, runtime: &Runtime) -> bool {
-        let collect_at = MEMORY_BYTES_MAX.max(self.after_collection.load(Relaxed) + GARBAGE_BYTES_MIN);
+        let collect_at = self.limit().max(self.after_collection.load(Relaxed) + GARBAGE_BYTES_MIN);
         if self.must_stop() || self.bytes() <= collect_at {
             return self.must_stop();
         }
+        self.collect(runtime) > self.limit()
+    }
+
+    pub(super) fn begin_restore(&self) {
+        self.extra.store(RESTORE_BYTES_MAX - MEMORY_BYTES_MAX, Relaxed);
+    }
+
+    /// Lowers the limit to the usual one, or to what the restored state needs. Returns whether that state fits.
+    pub(super) fn end_restore(&self, runtime: &Runtime) -> bool {
+        let live = if self.bytes() > MEMORY_BYTES_MAX / 2 { self.collect(runtime) } else { 0 };
+        self.extra.store((live + live / 8).min(RESTORED_BYTES_MAX).saturating_sub(MEMORY_BYTES_MAX), Relaxed);
+        live <= self.limit()
+    }
+
+    fn limit(&self) -> usize {
+        MEMORY_BYTES_MAX + self.extra.load(Relaxed)
+    }
+
+    /// Returns the bytes that are in use.
+    fn collect(&self, runtime: &Runtime) -> usize {
         runtime.run_gc();
         self.after_collection.store(self.bytes(), Relaxed);
         // Our count includes the gaps in pages, so the engine's own count decides.
         let live = usize::try_from(runtime.memory_usage().malloc_size).unwrap_or(usize::MAX);
         // The engine lowers its threshold only after a collection that it has started itself.
         runtime.set_gc_threshold(live.saturating_add(live / 2));
-        live > MEMORY_BYTES_MAX
+        live
     }
 }
 
@@ -74,9 +98,9 @@ impl Counting {
         let memory = &*self.0;
         let others = memory.bytes() - old;
         let wanted = others.saturating_add(new);
-        if new > old && wanted > INTERRUPT_AT {
+        if new > old && wanted > 2 * memory.limit() {
             memory.must_stop.store(true, Relaxed);
-            if wanted > if new > PAGE_BYTES { REFUSE_LARGE_AT } else { REFUSE_ALL_AT } {
+            if wanted > memory.limit() * if new > PAGE_BYTES { 4 } else { 8 } {
                 return null_mut();
             }
         }

@@ -82,49 +82,6 @@ async fn watching_for_url_changes_neither_stacks_nor_limits() {
 }
 
 #[tokio::test]
-async fn the_load_names_what_a_restore_would_change_once_for_all_types() {
-    let script = "class Deck extends Array {}
-        export default { inputs: { run: (room, player, code) => eval(code) }, state: () => ({
-            seats: [{ get name() { return 'ada' } }], deck: new Deck(), gold: Object.assign([1], { '-1': 50 }),
-        }) }";
-    let mut cluster =
-        nodes(1, script, "", &[&MEMORY[..], &["--room", "game=game.js", "--room", "other=game.js"]].concat());
-    cluster.start().await;
-    let ada = Guest::join(&cluster, "ada", new_room()).await;
-    let expected = [
-        "game.js: state.seats[0].name is a getter",
-        "state.deck is a subclass of Array",
-        "state.gold.-1 is a named key",
-    ];
-    assert_warnings(&cluster, &ada, &expected).await;
-}
-
-#[tokio::test]
-async fn dev_names_each_field_that_a_restore_would_change_once() {
-    let names = "// grid, seats, gold, score, rank\n";
-    let faulty = "const named = () => Object.assign([], { gold: 1 }); state.grid = [[], named(), named()];
-        state.seats = { zq1: { get score() { return 1 } }, zq2: { get score() { return 1 }, get rank() { return 1 } } };
-        state.rank = new Set([named()]); state.best = NaN; state.twice = state.seats;
-        state.gold = { [Symbol('mark')]: 1 }; state.score = { '\\ud83e': 1 }; room.save()";
-    let expected = [
-        "state.grid[1].gold is a named key",
-        "state.seats.zq1.score is a getter",
-        "state.seats.zq2.rank is a getter",
-        "state.rank.values[0].gold is a named key",
-        "state.gold.mark is a symbol or a hidden key",
-        "state.score has a key with half of an emoji",
-    ];
-    let script = format!("{names}{PROBE}");
-    for (cluster, expected) in [(dev_with(&script).await, &expected[..]), (in_memory(&script, "").await, &[])] {
-        for name in ["ada", "bob"] {
-            let guest = Guest::join(&cluster, name, new_room()).await;
-            guest.run(faulty).await;
-            assert_warnings(&cluster, &guest, expected).await;
-        }
-    }
-}
-
-#[tokio::test]
 async fn the_load_names_only_the_classes_whose_new_fields_it_cannot_find() {
     let classes = "class Board { constructor(size) { if (!Number.isInteger(size)) throw new Error('no size') } }
         class Maze { constructor() { throw null } }
@@ -135,24 +92,4 @@ async fn the_load_names_only_the_classes_whose_new_fields_it_cannot_find() {
         in_memory(&format!("{classes}{}", PROBE.replace("inputs: {", &format!("{listed} inputs: {{"))), "").await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     assert_warnings(&cluster, &ada, &["a field that you add to Board", "a field that you add to Maze"]).await;
-}
-
-#[tokio::test]
-async fn only_dev_looks_at_the_states_of_rooms() {
-    let healthy =
-        "class Deck extends Array {}; state.deck = [...Deck.of(1)]; state.list = []; state.list['0'] = { get: 1 };
-        state.bare = Object.create(null); state.copy = { ...{ get one() { return 1 } } }; room.save()";
-    let faulty = "state.gold = []; state.gold.ada = 50; Object.defineProperty(state, 'top', { get: () => 1, configurable: true }); room.save()";
-    for (cluster, expected) in [
-        (dev().await, &["state.gold.ada is a named key", "state.top is a getter"][..]),
-        (in_memory(PROBE, "").await, &[]),
-    ] {
-        let ada = Guest::join(&cluster, "ada", new_room()).await;
-        ada.run(healthy).await;
-        assert_warnings(&cluster, &ada, &[]).await;
-        for _ in 0..2 {
-            assert_eq!(ada.run(faulty).await, Value::Null);
-        }
-        assert_warnings(&cluster, &ada, expected).await;
-    }
 }

@@ -32,3 +32,16 @@ pub(in crate::script) fn find(program: &Arc<Program>, classes: &[String]) -> Cla
     }
     found
 }
+
+/// Lists the classes whose constructor makes the instance a key of a `WeakMap` or a `WeakSet`. Compilers write `#private`
+/// members so for older targets.
+pub(in crate::script) fn hiding(program: &Arc<Program>, classes: &[String]) -> Vec<String> {
+    let mut engine = None;
+    let is_hiding = |class: &&String| {
+        engine = engine.take().or_else(|| Engine::start(program, None).ok());
+        let answer = engine.as_ref().map(|engine| engine.answer("hidesFields", &[Text(class)], "fields"));
+        engine = engine.take().filter(|_| matches!(answer, Some(Ok(_))));
+        matches!(answer, Some(Ok(serde_json::Value::Bool(true))))
+    };
+    classes.iter().filter(is_hiding).cloned().collect()
+}

@@ -4,7 +4,7 @@
 
 pub(super) mod state;
 
-use std::borrow::Cow;
+use std::{borrow::Cow, time::Duration};
 
 use rquickjs::{Array, Atom, Coerced, Ctx, Object, Value};
 
@@ -12,14 +12,19 @@ use super::{
     fault::{Fault, FaultKind, OrFault},
     json_sinks::TextSink,
     keys::{Keys, Names},
-    limits::{DEPTH_MAX, TEXT_BYTES_MAX, VALUES_MAX},
+    limits::{DEPTH_MAX, HOOK_TIME, TEXT_BYTES_MAX, VALUES_MAX},
     objects::table::{self, Class, Classes},
     well_formed::well_formed,
 };
-use crate::util::sink::{Container, Key, Sink};
+use crate::{
+    platform::process::thread_cpu_time,
+    util::sink::{Container, Key, Sink},
+};
 
 /// How many steps of a path an error names.
 const PATH_STEPS_MAX: usize = 12;
+/// The time to write a `BigInt` grows faster than its length, so the limit of text bounds it only for shorter ones.
+const QUICK_DIGITS_MAX: usize = 200;
 
 /// Who reads a value. That decides what becomes of a `Map`, a `Set` or an instance of a listed class.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -61,7 +66,7 @@ struct Walk<'a, 'js, S> {
 impl<'a, 'js, S: Sink> Walk<'a, 'js, S> {
     fn new(js: &'a Ctx<'js>, names: &'a Names, audience: Audience, sink: &'a mut S) -> Result<Self, Fault> {
         Ok(Self {
-            output: Output { js, sink, audience, values: 0, text_bytes: 0, has_replaced: false },
+            output: Output { js, sink, audience, values: 0, text_bytes: 0, has_replaced: false, slow_since: None },
             keys: Keys::new(names),
             object_prototype: Object::new(js.clone()).or_fault(js)?.get_prototype(),
             classes: Classes::default(),
@@ -175,6 +180,8 @@ struct Output<'a, 'js, S> {
     text_bytes: usize,
     /// Set when a string has lost half of a surrogate pair.
     has_replaced: bool,
+    /// The CPU time after the first long `BigInt`.
+    slow_since: Option<Duration>,
 }
 
 impl<'js, S: Sink> Output<'_, 'js, S> {
@@ -231,6 +238,7 @@ impl<'js, S: Sink> Output<'_, 'js, S> {
         if value.is_big_int() {
             let Coerced(digits) = caught(self.js, value.get::<Coerced<String>>())?;
             self.count(digits.len(), 0)?;
+            self.check_time(digits.len())?;
             match digits.parse::<i64>() {
                 Ok(number) if number.unsigned_abs() < 1 << 53 => self.sink.integer(number),
                 _ => self.sink.text(&digits),
@@ -239,6 +247,17 @@ impl<'js, S: Sink> Output<'_, 'js, S> {
         }
         let name = caught(self.js, table::constant_name(value))?.filter(|_| value.is_function() || value.is_symbol());
         name.map_or_else(|| refuse_kind(value, Audience::Players), |name| self.other(&name))
+    }
+
+    /// Call after each `BigInt`. The engine does not interrupt its conversion.
+    fn check_time(&mut self, digits: usize) -> Walked {
+        if digits > QUICK_DIGITS_MAX {
+            let now = thread_cpu_time();
+            if now.saturating_sub(*self.slow_since.get_or_insert(now)) > HOOK_TIME.cpu_time {
+                return Err(Failure::new(Fault::new(FaultKind::Stopped, HOOK_TIME.problem)));
+            }
+        }
+        Ok(())
     }
 
     #[inline]

@@ -4,9 +4,9 @@
 
 use std::{cell::Cell, collections::hash_map::Entry, hash::BuildHasherDefault};
 
-use rquickjs::{Array, Atom, Coerced, Ctx, Filter, Object, Value};
+use rquickjs::{Array, Atom, Coerced, Ctx, Filter, Function, Object, Value, atom::PredefinedAtom, function::This};
 
-use super::{Audience, Walk, Walked, caught, refuse};
+use super::{Audience, Walk, Walked, caught, refuse, refuse_kind};
 use crate::{
     script::{
         fault::{Fault, OrFault},
@@ -34,6 +34,20 @@ const HOLDER: usize = 0;
 const MOVED: usize = 1;
 const STATE: usize = 2;
 
+const GETTER: &str = "is a getter, and would not be one after a restore: compute the value in a function or in `view`";
+const NAMED_KEY: &str = "is a named key of an array, and would be lost: use an object instead of the array, or give its class `save` and `load`";
+const HIDDEN_KEY: &str = "is a symbol or a hidden key, and would be lost: use an ordinary key";
+const HALF_KEY: &str =
+    "is a key with half of an emoji, which a restore would replace: call `toWellFormed()` on the key";
+const PRIVATE: &str = "has private or hidden fields, which would be lost: give its class `save` and `load`";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::script) enum Purpose {
+    Snapshot,
+    /// It is taken too often to look for getters and for keys that JSON lacks. The next snapshot refuses those.
+    Copy,
+}
+
 /// What an engine keeps between the walks of its state.
 #[derive(Default)]
 pub(in crate::script) struct StateWriter {
@@ -56,12 +70,17 @@ impl StateWriter {
     pub(in crate::script) fn write(
         &self,
         state: Value<'_>,
+        purpose: Purpose,
+        hiding_classes: &[String],
         names: &Names,
         sink: &mut impl Sink,
     ) -> Result<WrittenState, Fault> {
         let js = &state.ctx().clone();
         let objects = self.objects.get();
+        let getter_of = (purpose == Purpose::Snapshot).then(|| Object::new(js.clone())?.get("__lookupGetter__"));
         let mut saver = Saver {
+            getter_of: getter_of.transpose().or_fault(js)?,
+            hiding_classes,
             walk: Walk::new(js, names, Audience::Snapshot, sink)?,
             array_prototype: Array::new(js.clone()).or_fault(js)?.as_object().get_prototype(),
             constants: &self.constants,
@@ -108,6 +127,9 @@ impl Found {
 struct Saver<'a, 'js, S> {
     walk: Walk<'a, 'js, S>,
     array_prototype: Option<Object<'js>>,
+    /// Set for a snapshot.
+    getter_of: Option<Function<'js>>,
+    hiding_classes: &'a [String],
     constants: &'a AddressSet,
     /// The index of each object in `found`.
     seen: AddressMap<usize>,
@@ -174,6 +196,9 @@ impl<'js, S: Sink> Saver<'_, 'js, S> {
         self.walk.output.count(0, array.len())?;
         let length = u32::try_from(array.len()).unwrap_or(u32::MAX);
         self.found[own].length = length;
+        if self.getter_of.is_some() {
+            self.refuse_named_keys(array)?;
+        }
         let opened = self.walk.output.sink.open(Container::List);
         for index in 0..length {
             let value: Value = caught(self.walk.output.js, array.get(index as usize))?;
@@ -200,9 +225,15 @@ impl<'js, S: Sink> Saver<'_, 'js, S> {
         let js = self.walk.output.js;
         let opened = self.walk.output.sink.open(Container::Object);
         let mut children = 0;
+        if let Some(getter_of) = &self.getter_of {
+            refuse_changing_keys(object, getter_of)?;
+        }
         for (position, atom) in object.keys::<Atom>().enumerate() {
             let atom = caught(js, atom)?;
             let key = caught(js, self.walk.keys.get(&atom, position))?;
+            if self.getter_of.is_some() && matches!(key, Key::Text(text) if text.contains('\u{fffd}')) {
+                refuse_half(&atom).map_err(|failure| failure.under(key))?;
+            }
             let value: Value = caught(js, object.get(atom))?;
             self.walk.output.count(key.bytes(), 1)?;
             if value.is_undefined() {
@@ -254,15 +285,20 @@ impl<'js, S: Sink> Saver<'_, 'js, S> {
     }
 
     fn unlisted(&mut self, object: &Object<'js>, own: usize, depth: usize) -> Walked {
-        // `state_check` warns of a subclass of Array.
-        if object.get_prototype().is_some() && !object.is_array() {
-            return self.walk.container(object, depth);
+        if object.get_prototype().is_some() {
+            return refuse_kind(object, Audience::Snapshot);
         }
         self.parts(object, own, depth + 1)?;
-        if object.get_prototype().is_none() {
-            self.note_object(own, "bare");
-        }
+        self.note_object(own, "bare");
         Ok(())
+    }
+
+    /// An array's own keys are its indices, `length`, and then all others.
+    fn refuse_named_keys(&self, array: &Object<'js>) -> Walked {
+        let js = self.walk.output.js;
+        let length = Atom::from_predefined(js.clone(), PredefinedAtom::Length);
+        let last = array.own_keys::<Atom>(Filter::new().string().symbol()).next_back();
+        caught(js, last.transpose())?.filter(|key| *key != length).map_or(Ok(()), |key| refuse_key(js, &key, NAMED_KEY))
     }
 
     fn parts(&mut self, object: &Object<'js>, own: usize, depth: usize) -> Walked {
@@ -281,8 +317,11 @@ impl<'js, S: Sink> Saver<'_, 'js, S> {
             }
         } else if class.form != Form::Loaded && !class.is_checked.replace(true) {
             let all = object.own_keys::<Atom>(Filter::new().string().symbol().private()).count();
-            if all > object.keys::<Atom>().count() + usize::from(object.is_array()) {
-                return refuse("has private or hidden fields, which would be lost: give its class `save` and `load`");
+            let name = class.kind.split_once(' ').map(|(_, name)| name);
+            if all > object.keys::<Atom>().count() + usize::from(object.is_array())
+                || self.hiding_classes.iter().any(|hiding| Some(hiding.as_str()) == name)
+            {
+                return refuse(PRIVATE);
             }
         }
         Ok(())
@@ -349,7 +388,9 @@ impl<'js, S: Sink> Saver<'_, 'js, S> {
             self.notes.are_needed = true;
             self.note(parent, key, "BigInt");
             let Coerced(digits) = caught(self.walk.output.js, value.get::<Coerced<rquickjs::String>>())?;
-            return self.walk.output.scalar(&digits);
+            let before = self.walk.output.text_bytes;
+            self.walk.output.scalar(&digits)?;
+            return self.walk.output.check_time(self.walk.output.text_bytes - before);
         }
         let kind = match value.as_float() {
             Some(number) if number.is_nan() => "NaN",
@@ -442,6 +483,36 @@ impl<'js, S: Sink> Saver<'_, 'js, S> {
         }
         WrittenState { values: self.walk.output.values, notes: self.notes }
     }
+}
+
+/// Refuses a getter, and a key that is a symbol or not enumerable.
+fn refuse_changing_keys<'js>(object: &Object<'js>, getter_of: &Function<'js>) -> Walked {
+    let js = object.ctx();
+    let mut written = object.keys::<Atom>();
+    for key in object.own_keys::<Atom>(Filter::new().string().symbol()) {
+        let key = caught(js, key)?;
+        if caught(js, written.next().transpose())?.as_ref() != Some(&key) {
+            return refuse_key(js, &key, HIDDEN_KEY);
+        }
+        if caught(js, key.to_value().and_then(|name| getter_of.call::<_, Value>((This(object.clone()), name))))?
+            .is_function()
+        {
+            return refuse_key(js, &key, GETTER);
+        }
+    }
+    Ok(())
+}
+
+#[cold]
+fn refuse_half(key: &Atom<'_>) -> Walked {
+    let is_whole = key.to_js_string().and_then(|text| Ok(str::from_utf8(text.to_cstring()?.as_bytes()).is_ok()));
+    if is_whole.unwrap_or(true) { Ok(()) } else { refuse(HALF_KEY) }
+}
+
+#[cold]
+fn refuse_key(js: &Ctx<'_>, key: &Atom<'_>, problem: &str) -> Walked {
+    let name = caught(js, key.to_string_lossy())?;
+    refuse(problem).map_err(|failure| failure.within(format!(".{name:.64}")))
 }
 
 #[expect(clippy::inline_always, reason = "a call costs as much as a number")]
