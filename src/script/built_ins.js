@@ -3,12 +3,19 @@
 const LOCAL_PARTS = ["FullYear", "Month", "Date", "Hours", "Minutes", "Seconds", "Milliseconds"]
 const ISO_DATE = /^[+-]?\d{4,6}(-\d\d){0,2}(T|$)/
 const ISO_TIME_WITHOUT_ZONE = /T[\d:.,]+$/
+/** Outside the ISO form, the engine takes the minus of an offset for a separator. */
+const TIME_WITH_OFFSET = /(\d:\d\d(?:[.,]\d+)?(?:\s*[ap]m)?)\s*([+-]\d\d?):?(\d\d)?(?!\d)/i
 /** Only these languages have rules of their own for upper and lower case. */
 const SPECIAL_CASING = /^(az|lt|tr|el|hy)\b/i
 
 /** @param {() => number} now @param {number} timeOrigin */
 export function installClock(now, timeOrigin) {
   Object.assign(globalThis, { performance: { now, timeOrigin } })
+}
+
+/** @param {string} _ @param {string} time @param {string} hours With their sign. */
+function withZone(_, time, hours, minutes = "00") {
+  return `${time} GMT${hours[0]}${hours.slice(1).padStart(2, "0")}${minutes}`
 }
 
 /** Makes UTC the local time. The engine would ask the system for its zone. */
@@ -20,7 +27,7 @@ export function installUtc() {
   const parse = (/** @type {unknown} */ value) => {
     const text = String(value)
     // A zone in the text replaces the one before it.
-    return parseLocal(ISO_DATE.test(text) ? text.replace(ISO_TIME_WITHOUT_ZONE, "$&Z") : `UTC ${text}`)
+    return parseLocal(ISO_DATE.test(text) ? text.replace(ISO_TIME_WITHOUT_ZONE, "$&Z") : `UTC ${text.replace(TIME_WITH_OFFSET, withZone)}`)
   }
   /** @param {any[]} values @returns {unknown} */
   function UtcDate(...values) {

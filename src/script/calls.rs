@@ -12,7 +12,9 @@ use super::{
     fault::{FaultKind, INTERRUPTED},
     limits::HookUsage,
     memory::Memory,
+    program::Program,
     walk::{self, Audience},
+    warnings::Warning,
 };
 use crate::{
     clock::millis,
@@ -26,6 +28,9 @@ use crate::{
 /// About what a call keeps in memory beside its arguments, and a broadcast for each player.
 const CALL_BYTES: usize = 256;
 const RECEIVER_BYTES: usize = 8;
+/// The calls whose third argument is their data. Any further one would be lost.
+const TAKE_DATA: [&str; 5] = ["send", "setTimer", "sendToRoom", "sendToService", "request"];
+const ARGUMENTS_MAX: usize = 3;
 
 /// What the running hook can reach. No lock is held while the script runs.
 #[derive(Default)]
@@ -62,8 +67,14 @@ impl HookScope {
     }
 
     /// Reads the property `name` of `room`, or calls that method.
-    pub(super) fn call<'js>(&self, js: &Ctx<'js>, name: &str, arguments: &[Value<'js>]) -> Result<Value<'js>> {
-        let call = Call { scope: self, js, name, arguments };
+    pub(super) fn call<'js>(
+        &self,
+        program: &Program,
+        js: &Ctx<'js>,
+        name: &str,
+        arguments: &[Value<'js>],
+    ) -> Result<Value<'js>> {
+        let call = Call { scope: self, program, js, name, arguments };
         match name {
             "id" => call.with(|ctx| ctx.id().to_string())?.into_js(js),
             "key" => call.with(|ctx| ctx.key())?.into_js(js),
@@ -94,6 +105,7 @@ impl Drop for Loan<'_> {
 struct Call<'a, 'js> {
     scope: &'a HookScope,
     js: &'a Ctx<'js>,
+    program: &'a Program,
     name: &'a str,
     arguments: &'a [Value<'js>],
 }
@@ -101,10 +113,22 @@ struct Call<'a, 'js> {
 impl<'js> Call<'_, 'js> {
     fn act(&self) -> Result<()> {
         self.charge(CALL_BYTES)?;
+        if self.arguments.iter().skip(ARGUMENTS_MAX).any(|argument| !argument.is_undefined())
+            && TAKE_DATA.contains(&self.name)
+        {
+            return Err(self.wrong("it takes one value as its data: put several into an object or an array"));
+        }
         match self.name {
             "send" => {
                 let to = self.player_id(0, "playerId")?;
                 let (kind, data) = self.message(1)?;
+                // A player may have left, but no player's id is a word of the script.
+                if let Some(to) =
+                    to.as_ref().filter(|to| self.arguments.len() == 2 && self.program.names.contains(to.as_str()))
+                    && self.with(|ctx| ctx.player(to).is_none())?
+                {
+                    self.program.log.warn_once("", Warning::of_missing_receiver(to.as_str()));
+                }
                 self.with(|ctx| _ = to.map(|to| ctx.send(&to, &kind, &data)))
             }
             "broadcast" => {
@@ -195,6 +219,7 @@ impl<'js> Call<'_, 'js> {
         let audience = if matches!(self.name, "send" | "broadcast") { Audience::Players } else { Audience::Servers };
         let json = walk::json(&self.argument(index), name, audience).map_err(|fault| match fault.kind {
             FaultKind::OutOfMemory => Exception::throw_internal(self.js, "out of memory"),
+            FaultKind::Stopped if let Err(interruption) = self.scope.check_limits(self.js) => interruption,
             _ => self.wrong(&fault.message),
         })?;
         self.charge(json.len()).map(|()| json)
@@ -202,7 +227,9 @@ impl<'js> Call<'_, 'js> {
 
     /// Reads a type, and the data after it.
     fn message(&self, index: usize) -> Result<(String, Box<RawValue>)> {
-        let kind = self.text(index, "type")?;
+        // Clients take the members of a numeric enum too.
+        let number = self.argument(index).as_number().filter(|number| number.is_finite());
+        let kind = number.map_or_else(|| self.text(index, "type"), |number| Ok((number + 0.0).to_string()))?;
         // A script that passes on its players' types would let them forge the state.
         if kind.starts_with('$') {
             return Err(self.wrong("types that begin with $ are reserved"));

@@ -44,6 +44,13 @@ impl Warning {
         Self { topic: format!("fields of {class}"), text }
     }
 
+    pub(super) fn of_missing_receiver(id: &str) -> Self {
+        let text = format!(
+            "room.send: no player has the id {id:?}: write room.send(playerId, type, data), or use room.broadcast"
+        );
+        Self { topic: format!("receiver {id}"), text }
+    }
+
     pub(super) fn of_missing_url() -> Self {
         let text =
             format!("scripts have no URL, so a check such as a schema's url() refuses every address: {URL_REMEDY}");

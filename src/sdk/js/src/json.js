@@ -17,6 +17,16 @@ export function typeName(type) {
 }
 
 /**
+ * Other libraries take several values or a callback after the type, which would be lost here.
+ * @param {unknown} data @param {unknown[]} more
+ */
+export function checkData(data, more) {
+  if (typeof data === "function" || more.some((value) => value !== undefined)) {
+    throw new TypeError("a message has one value as its data: put several into an object, and use request() for an answer")
+  }
+}
+
+/**
  * Makes sure that a key names a field: a player may be called `__proto__`.
  * @param {any} target
  * @param {any} key

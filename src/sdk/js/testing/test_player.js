@@ -1,7 +1,7 @@
 // One seat in a test. It speaks the plain protocol, and has no timers.
 import { RoomraftError } from "../src/error.js"
 import { Inbox } from "../src/inbox.js"
-import { toJson, typeName } from "../src/json.js"
+import { checkData, toJson, typeName } from "../src/json.js"
 import { PACKET } from "../src/link.js"
 import { MISSED, SeenMessages } from "../src/reliable.js"
 import { updated } from "../src/state.js"
@@ -85,14 +85,14 @@ export class TestPlayer {
     })
   }
 
-  /** @param {string} type @param {unknown} data */
-  send(type, data) {
-    return this.#returns.after(async () => this.#send(typeName(type), data))
+  /** @param {string} type @param {unknown} data @param {unknown[]} more */
+  send(type, data, ...more) {
+    return this.#returns.after(async () => (checkData(data, more), this.#send(typeName(type), data)))
   }
 
-  /** @param {string} type @param {unknown} data */
-  request(type, data) {
-    return this.#returns.after(async () => this.#request(typeName(type), data))
+  /** @param {string} type @param {unknown} data @param {unknown} [options] */
+  request(type, data, options = {}) {
+    return this.#returns.after(async () => (checkData(data, typeof options === "object" ? [] : [options]), this.#request(typeName(type), data)))
   }
 
   /** @param {unknown} input @param {number | undefined} seen */
