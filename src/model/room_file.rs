@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{
     Deserialize, Deserializer, Serialize,
     de::{Error, MapAccess, SeqAccess, Visitor},
@@ -9,6 +10,10 @@ use serde::{
 
 use super::{InvalidId, Metadata, PlayerSnapshot, RoomId, RoomKind, RoomRegistration, RoomSnapshot, RoomType};
 use crate::util::key_order::{KeyOrder, Ordered};
+
+/// The field of a script's notes with its state as it was exported, so that an import sees what has moved. It is in
+/// Base64, which a search and replace leaves alone.
+pub(crate) const UNEDITED: &str = "unedited";
 
 /// An exported room. A named room has a `key`, a single room only its type, and any other room a `room_id`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -44,8 +49,16 @@ impl RoomFile {
         room_type: &RoomType,
         is_locked: bool,
         metadata: Metadata,
-        (snapshot, order): (RoomSnapshot, KeyOrder),
+        (mut snapshot, order): (RoomSnapshot, KeyOrder),
     ) -> Self {
+        let state = &mut snapshot.state;
+        let text = state["state"]["json"]
+            .as_str()
+            .filter(|_| state["scriptNotes"].is_object())
+            .map(|text| STANDARD.encode(text));
+        if let Some(text) = text {
+            state["scriptNotes"][UNEDITED] = text.into();
+        }
         let kind = room_type.kind();
         Self {
             room_type: room_type.defined(),

@@ -62,3 +62,26 @@ async fn an_import_refuses_only_the_edits_that_would_mislead_the_notes() {
     let read = "[state.home === state.goal, state.best, state.gold.get('bob'), state.target instanceof Hero, state.target.lives]";
     assert_eq!(join(&cluster, "copy").await.run(read).await, json!([true, 42, 6, true, 9]));
 }
+
+#[tokio::test]
+async fn an_import_refuses_to_move_an_object_away_from_its_class() {
+    let classes = "class Knight { name = 'knight' }; class Dragon { name = 'dragon' }";
+    let cluster = in_memory(&script(classes, "classes: { Knight, Dragon }"), NAMED).await;
+    let code = "state.turns = [new Knight(), new Dragon()]; state.heroes = { ada: new Knight() }; state.graves = {}";
+    join(&cluster, "club").await.run(code).await;
+    let mut file = exported(&cluster, "game:club");
+    let (knight, dragon, renamed) = (json!({ "name": "knight" }), json!({ "name": "dragon" }), json!({ "name": "x" }));
+    for (turns, heroes, graves, error) in [
+        (json!([dragon, knight]), json!({ "ada": knight }), json!({}), "state.turns.1 has moved to state.turns.0"),
+        (json!([renamed, renamed]), json!({ "ada": knight }), json!({}), "state.turns.0 and state.turns.1"),
+        (json!([knight, dragon]), json!({ "bob": renamed }), json!({}), "state.heroes.ada and state.heroes.bob"),
+        (json!([knight, dragon]), json!({}), json!({ "ada": knight }), "has moved to state.graves.ada"),
+        (json!([knight, renamed]), json!({}), json!({ "count": 1 }), ""),
+    ] {
+        file["saved"]["state"]["json"] =
+            json!({ "turns": turns, "heroes": heroes, "graves": graves }).to_string().into();
+        fs::write(cluster.folder.path().join("room.json"), file.to_string()).expect("written");
+        let ended = operate(&cluster, &["import", "room.json", "--as", "game:copy"]);
+        assert!(ended.stderr.contains(error) && (ended.code == Some(0)) == error.is_empty(), "{}", ended.stderr);
+    }
+}
