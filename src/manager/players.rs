@@ -33,6 +33,26 @@ impl DistributedRoomManager {
         RoomType::of_named(room_type.as_str()).is_ok_and(|named| self.parts.local.types.definition(&named).is_some())
     }
 
+    #[cfg(feature = "cli")]
+    pub(crate) fn set_rate_factor(&self, room_type: RoomType, factor: u32) {
+        self.parts.local.types.rate_factors.write().insert(room_type, factor);
+    }
+
+    /// How many times the gateway's packet rate a player of this room may send.
+    #[cfg(feature = "gateway")]
+    pub(crate) fn rate_factor(&self, room_id: &RoomId) -> u32 {
+        let factors = self.parts.local.types.rate_factors.read();
+        if factors.is_empty() {
+            return 1;
+        }
+        room_id.possible_names().find_map(|name| factors.get(&name).copied()).unwrap_or(1)
+    }
+
+    #[cfg(feature = "gateway")]
+    pub(crate) fn is_script(&self, room_type: &RoomType) -> bool {
+        self.parts.local.shared.script_types.get(room_type).is_some()
+    }
+
     /// Marks a type as one whose rooms each load a script, which takes `load_time`.
     pub(crate) fn set_script_type(
         &self,

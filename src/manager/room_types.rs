@@ -61,6 +61,9 @@ pub(super) struct RoomTypes {
     pub(super) queue_types: RwLock<BTreeSet<RoomType>>,
     /// The room types whose rooms no join may create.
     pub(super) closed_types: RwLock<BTreeSet<RoomType>>,
+    /// The room types whose players may send more than the packet rate, and how many times as much.
+    #[cfg(feature = "gateway")]
+    pub(super) rate_factors: RwLock<BTreeMap<RoomType, u32>>,
 }
 
 impl RoomTypes {

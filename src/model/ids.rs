@@ -131,6 +131,14 @@ text_id!(
 );
 
 impl RoomId {
+    /// Returns the names under which a game may have defined the type of a room with this id, of any kind.
+    #[cfg(feature = "gateway")]
+    pub(crate) fn possible_names(&self) -> impl Iterator<Item = RoomType> {
+        let id = self.as_str();
+        let stems = [id.rsplit_once(':'), id.rsplit_once('-')].map(|parts| Some(parts?.0));
+        stems.into_iter().flatten().chain([id]).filter_map(|name| RoomType::new(name).ok()).chain(self.possible_types())
+    }
+
     /// Returns the room types from which a registry could have generated this id. Generated ids look like `arena-17`.
     /// On Redis they include a shard number: `arena__0-hk3j` or `arena#0-hk3j`. An id with a capital letter after the
     /// last dash is treated as a private room's id, and yields no types.

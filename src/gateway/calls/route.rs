@@ -3,7 +3,7 @@
 //! A client that follows redirects retries by itself. Other clients may treat any error as fatal, so the gateway
 //! retries for them while a failover can still restore the room.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use futures_util::future::{BoxFuture, OptionFuture};
 use serde_json::json;
@@ -82,6 +82,8 @@ impl<'c> Route<'c> {
         let bound =
             (host.is_none() && caller.connection.gateway_reconnects()).then(|| caller.shared.bound_here.token());
         caller.player_id = joined.player_id.clone();
+        let factor = if joined.is_watching() { 1 } else { manager.rate_factor(&joined.room_id) };
+        caller.state.rate_factor.store(factor, Ordering::Relaxed);
         caller.seat = Some(Seat::new(joined, session, host, caller.connection.arrival(), bound));
         Ok(None)
     }

@@ -13,6 +13,8 @@ const PACKET_BYTES: u32 = 1024;
 
 #[derive(Debug)]
 pub(super) struct ReadRate {
+    /// Multiplies both rates, but not the bursts.
+    pub(super) factor: u32,
     packet_time: Duration,
     packets_burst: Duration,
     packets: Budget,
@@ -36,6 +38,7 @@ impl ReadRate {
         let packet_time = Duration::from_secs(1) / per_second;
         let bytes_per_second = f64::from(per_second) * f64::from(PACKET_BYTES);
         Self {
+            factor: 1,
             packet_time,
             packets_burst: packet_time * config.packets_burst.saturating_sub(1),
             packets: Budget::default(),
@@ -47,10 +50,10 @@ impl ReadRate {
 
     /// Counts a packet, and returns the pause before the next one.
     pub(super) fn take(&mut self, bytes: usize, now: Instant) -> Option<Pause> {
-        self.packets.spend(now, self.packet_time);
-        self.bytes.spend(now, time_of(bytes, self.bytes_per_second));
-        let for_packets = self.packets.debt(now, self.packets_burst);
-        let length = for_packets.max(self.bytes.debt(now, self.bytes_burst));
+        self.packets.spend(now, self.packet_time / self.factor);
+        self.bytes.spend(now, time_of(bytes, self.bytes_per_second) / self.factor);
+        let for_packets = self.packets.debt(now, self.packets_burst / self.factor);
+        let length = for_packets.max(self.bytes.debt(now, self.bytes_burst / self.factor));
         (!length.is_zero()).then(|| Pause { until: now + length, is_for_packets: !for_packets.is_zero() })
     }
 }

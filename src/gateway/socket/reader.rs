@@ -51,6 +51,7 @@ pub(in crate::gateway) struct Reader {
     state: Arc<ConnectionState>,
     sorter: Sorter,
     rate: ReadRate,
+    reads_limits: bool,
     /// When the packet rate was last exceeded.
     slowed_at: Option<Instant>,
     /// The end of the last pause, and when the client was last told of the pauses that led up to it.
@@ -88,6 +89,7 @@ impl Reader {
             state,
             sorter,
             rate,
+            reads_limits: false,
             slowed_at: None,
             paused: Mutex::default(),
             memory,
@@ -124,6 +126,10 @@ impl Reader {
                 // Ignore input after the server has closed the connection: the player may have reconnected already.
                 continue;
             }
+            let factor = self.state.rate_factor.load(Ordering::Relaxed);
+            if std::mem::replace(&mut self.rate.factor, factor) != factor && self.reads_limits {
+                self.send_limits();
+            }
             let pause = self.rate.take(bytes.len(), now);
             let next = self.take(&bytes);
             // Free the raw text before waiting for queue space.
@@ -152,7 +158,7 @@ impl Reader {
     fn warn_of_rate(&mut self, now: Instant) {
         counter!("roomraft_gateway_packets_delayed_total").increment(1);
         if self.slowed_at.replace(now).is_none_or(|last| now - last > BURST_GAP) {
-            let (rate, burst) = (self.shared.config.packets_per_second, self.shared.config.packets_burst);
+            let (rate, burst) = (self.packet_rate(), self.shared.config.packets_burst);
             let message = format!("too many packets, at most {rate} a second and {burst} at once: the rest is delayed");
             let code = ErrorCode::RateLimited.name();
             send(&self.connection, &error_message(&json!({ "message": message, "code": code })));
@@ -239,7 +245,7 @@ impl Reader {
 
     /// Sends the limits of message size and packet rate, so that the client can stay within them. Clients that use no
     /// protocol extensions are skipped, because they would mistake this packet for the join response.
-    fn announce_limits(&self, call: &Call) {
+    fn announce_limits(&mut self, call: &Call) {
         let (id, compact_state, reservations) = match call {
             Call::Join { id, input, .. } => (id, input.compact_state, input.reservations),
             Call::Reconnect { id, input, .. } => (id, input.compact_state, input.reservations),
@@ -247,12 +253,20 @@ impl Reader {
         };
         // Rust's `Client` asks for reasons, and its own limit may be above the default.
         let may_not_know = id.wants_reason || self.shared.config.message_bytes_max != MESSAGE_BYTES_MAX;
-        if compact_state || (reservations && may_not_know) {
-            let config = &self.shared.config;
-            let rate = config.packets_per_second.max(1);
-            let data = json!({ "messageBytes": config.message_bytes_max, "packetsPerSecond": rate, "steps": true });
-            self.connection.send(Outgoing::message(message::LIMITS, data));
+        self.reads_limits = compact_state || (reservations && may_not_know);
+        if self.reads_limits {
+            self.send_limits();
         }
+    }
+
+    fn send_limits(&self) {
+        let bytes = self.shared.config.message_bytes_max;
+        let data = json!({ "messageBytes": bytes, "packetsPerSecond": self.packet_rate(), "steps": true });
+        self.connection.send(Outgoing::message(message::LIMITS, data));
+    }
+
+    fn packet_rate(&self) -> u32 {
+        self.shared.config.packets_per_second.max(1).saturating_mul(self.rate.factor)
     }
 
     /// Passes a message directly to the room if possible.
