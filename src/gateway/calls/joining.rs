@@ -50,6 +50,7 @@ struct Admitted {
 impl Caller {
     pub(super) async fn join(&mut self, id: CallId, mut input: JoinRoomInput, mut extras: EntryExtras) {
         let began = Instant::now();
+        self.choose_naming(&mut input, &mut extras);
         let fallback = Box::pin(self.check_offer(extras.offer.take())).await;
         if matches!(fallback, Fallback::ServerLost) {
             undo_redirect(&mut input);
@@ -96,6 +97,18 @@ impl Caller {
         }
         if is_seated && self.user.is_some() && began.elapsed() > BAN_LOOKUP_AGE_MAX {
             self.kick_if_banned().await;
+        }
+    }
+
+    /// Gives a script the data that the client has written for one.
+    fn choose_naming(&self, input: &mut JoinRoomInput, extras: &mut EntryExtras) {
+        let Value::Object(fields) = &mut extras.camel_case else { return };
+        let names = input.room_id.iter().flat_map(RoomId::possible_names);
+        if names.chain(input.room_type.clone()).any(|name| self.shared.manager.is_script(&name)) {
+            let mut take =
+                |name| (fields.remove(name).unwrap_or_default(), extras.camel_case_order.clone().into_member(name));
+            (input.player_data, extras.player_data_order) = take("playerData");
+            (input.options, extras.options_order) = take("options");
         }
     }
 

@@ -7,7 +7,7 @@ use crate::{
     gateway::{DuplicateJoinPolicy, User},
     model::{InternalName, Names, PlayerId, Preferences, Public, ServerEpoch},
     protocol::{
-        ATTEMPT, AuthenticateInput, CANCELS, COUNTS, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput,
+        ATTEMPT, AuthenticateInput, CAMEL_CASE, CANCELS, COUNTS, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput,
         JoinRoomInput, LAST_SEND, LEFT_SEATS, ListRoomsInput, PLAYER_DATA, Packet, PacketError, PlayerInput, REMEMBERS,
         RETURNS, ROOM_KEY, ReconnectRoomInput, RequestId, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call,
         call_id, is_message, lenient, message, normalize_names, not_handled, resolve_create, resolve_room_key,
@@ -100,6 +100,8 @@ pub(in crate::gateway) struct EntryExtras {
     pub(in crate::gateway) player_data: Value,
     pub(in crate::gateway) player_data_order: KeyOrder,
     pub(in crate::gateway) options_order: KeyOrder,
+    pub(in crate::gateway) camel_case: Value,
+    pub(in crate::gateway) camel_case_order: KeyOrder,
 }
 
 impl EntryExtras {
@@ -125,6 +127,8 @@ impl EntryExtras {
             player_data: if is_reconnect { take(PLAYER_DATA) } else { Value::Null },
             player_data_order: KeyOrder::Unknown,
             options_order: KeyOrder::Unknown,
+            camel_case: take(CAMEL_CASE),
+            camel_case_order: KeyOrder::Unknown,
         }
     }
 }
@@ -243,6 +247,7 @@ fn parse_call(packet: &[u8], id: Value, name: &str, mut input: Value) -> Result<
             if input.room_id.is_none() && input.room_type.is_none() {
                 return Err(id.error(ErrorCode::InvalidRequest, "JoinRoom needs a roomType or a roomId"));
             }
+            extras.camel_case_order = order_of(CAMEL_CASE, &extras.camel_case);
             extras.options_order = order_of("options", &input.options);
             extras.player_data_order = order_of(PLAYER_DATA, &input.player_data);
             Call::Join { id, input: Box::new(input), wants_addresses, extras: Box::new(extras) }

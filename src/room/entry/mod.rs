@@ -215,6 +215,8 @@ pub struct JoinedRoom {
     /// Whether the room sends its state to its players. Only known for rooms on this server.
     #[serde(skip)]
     pub shows_state: bool,
+    #[serde(skip)]
+    pub(crate) is_script: bool,
 }
 
 /// Tells a player which server its room is on.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::protocol::{CallId, JoinRoomOutput};
+use crate::protocol::{CAMEL_CASE, CallId, JoinRoomOutput};
 use crate::room::JoinedRoom;
 use crate::{
     model::{RoomId, RoomRegistration},
@@ -120,9 +120,12 @@ pub(crate) fn restored_message(rollback: u64) -> Outgoing {
 
 /// Builds the success response to `JoinRoom` or `ReconnectRoom`.
 pub(crate) fn joined_response(call: CallId, joined: &JoinedRoom, connection: &Connection) -> Outgoing {
-    let JoinedRoom { room_id, player_id, session_token, shows_state: state } = joined.clone();
+    let JoinedRoom { room_id, player_id, session_token, shows_state: state, is_script } = joined.clone();
     let relayed = !connection.has_own_queue();
     let mut output = json!(JoinRoomOutput::Joined { room_id, player_id, session_token, relayed, state });
+    if is_script {
+        output[CAMEL_CASE] = true.into();
+    }
     if connection.arrival().counts && !joined.is_watching() {
         let Acknowledgement { handled, uncertain } = connection.acknowledgement();
         output[HANDLED] = handled.into();

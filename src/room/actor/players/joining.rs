@@ -211,6 +211,7 @@ impl RoomActor {
             player_id: player.id().clone(),
             session_token: entry.token.text(&self.core().room_id),
             shows_state: announces_state || self.room.is_game(),
+            is_script: self.script.is_some(),
         };
         if let Some(response) = (entry.respond)(&joined) {
             entry.connection.send(response);

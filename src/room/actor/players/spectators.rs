@@ -45,6 +45,7 @@ impl RoomActor {
             player_id,
             session_token: String::new(),
             shows_state: self.room.is_game(),
+            is_script: self.script.is_some(),
         };
         if let Some(response) = respond(&joined) {
             connection.send(response);

@@ -138,8 +138,7 @@ namespace Roomraft
         Task<Room> JoinByType(JsonValue target, JoinOptions options, CancellationToken cancellation)
         {
             var input = target
-                .With("options", _context.Optional(options?.Options))
-                .With("playerData", _context.Optional(options?.PlayerData))
+                .WithAll(_context.JoinData(options?.PlayerData, options?.Options))
                 .With("metadata", _context.Attributes(options?.Metadata))
                 .With("private", options?.Private == true ? JsonValue.True : null);
             return Room.Enter(_context, Call.Join(input), cancellation);
@@ -149,7 +148,7 @@ namespace Roomraft
         {
             if (playerData is JoinOptions || playerData is CancellationToken)
                 throw new ArgumentException($"the {position} argument is the player's data, not a {playerData.GetType().Name}");
-            return Room.Enter(_context, Call.Join(input.With("playerData", _context.Optional(playerData))), cancellation);
+            return Room.Enter(_context, Call.Join(input.WithAll(_context.JoinData(playerData))), cancellation);
         }
 
         /// <summary>Runs calls that need no lasting connection.</summary>

@@ -32,9 +32,16 @@ namespace Roomraft
         public TimeSpan Timeout { get; set; } = TimeSpan.FromSeconds(10);
 
         /// <summary>
-        /// How the fields and properties of messages are named in JSON. Default: <see cref="JsonNaming.SnakeCase"/>.
+        /// How the fields and properties of messages are named in JSON. Unless it is set, a script gets
+        /// <see cref="JsonNaming.CamelCase"/>, and any other room <see cref="JsonNaming.SnakeCase"/>.
         /// </summary>
-        public JsonNaming Naming { get; set; }
+        public JsonNaming Naming
+        {
+            get => ChosenNaming ?? JsonNaming.SnakeCase;
+            set => ChosenNaming = value;
+        }
+
+        internal JsonNaming? ChosenNaming { get; private set; }
 
         /// <summary>
         /// Whether a handler of <see cref="Room.OnState{T}"/> or <see cref="Room.OnOwn{T}"/> gets the same objects each time,

@@ -270,7 +270,7 @@ namespace Roomraft
             set => _seat.OnEnd = value;
         }
 
-        internal JsonValue ToJson(object value) => _context.ToJson(value);
+        internal JsonValue ToJson(object value) => _context.ToJson(value, _seat.IsScript);
 
         internal void Log(string message) => _context.Log(message);
 
@@ -300,6 +300,6 @@ namespace Roomraft
         }
 
         JsonValue ToMessage(string type, object data) =>
-            Message.ToJson(type ?? throw new ArgumentNullException(nameof(type)), _context.ToJson(data));
+            Message.ToJson(type ?? throw new ArgumentNullException(nameof(type)), ToJson(data));
     }
 }

@@ -46,7 +46,18 @@ namespace Roomraft.Internal
         /// <summary>For one handshake or request.</summary>
         public double AttemptMs => Math.Max(TimeoutMs, AttemptMinMs);
 
-        public JsonValue ToJson(object value) => JsonValue.From(value, Options.Naming);
+        public JsonValue ToJson(object value, bool isForScript = false) =>
+            JsonValue.From(value, isForScript ? Options.ChosenNaming ?? JsonNaming.CamelCase : Options.Naming);
+
+        /// <summary>The fields of a join with the game's data, also as a script would name it if that differs.</summary>
+        public JsonValue JoinData(object playerData, object options = null)
+        {
+            JsonValue Data(bool isForScript) => JsonValue.EmptyObject
+                .With("options", options == null ? null : ToJson(options, isForScript))
+                .With("playerData", playerData == null ? null : ToJson(playerData, isForScript));
+            JsonValue usual = Data(false), forScript = Data(true);
+            return usual.Equals(forScript) ? usual : usual.With("camelCase", forScript);
+        }
 
         /// <summary>For a field that is left out if the game has not set it.</summary>
         public JsonValue Optional(object value) => value == null ? null : ToJson(value);

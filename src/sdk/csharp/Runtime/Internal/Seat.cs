@@ -39,6 +39,8 @@ namespace Roomraft.Internal
         double _timersAt;
         /// <summary>A crash may undo the join, which a reconnect then repeats.</summary>
         JsonValue _playerData = JsonValue.Null;
+        /// <summary>Read by the game's thread.</summary>
+        public volatile bool IsScript;
         /// <summary>Whether the connection only brings the last packets of a seat that has ended.</summary>
         bool _hasEnded;
         /// <summary>Whether a server may keep the seat, so that a leave must reach it.</summary>
@@ -77,6 +79,7 @@ namespace Roomraft.Internal
             {
                 var returns = call.IsRepeated || await _context.OwnSeats.MayReturn(key);
                 var response = await Take(call.Key == null ? call : call.Returning(returns), _context.TimeoutMs, null);
+                if (IsScript && call.Input.ContainsKey("camelCase")) _playerData = call.Input["camelCase"]["playerData"];
                 if (key != null && Status != RoomStatus.Left) _context.OwnSeats.Calls[this] = key;
                 Action expire = () => Finish(new RoomraftException(ErrorCodes.Timeout, "the room did not send its state"));
                 if ((response["state"].IsTrue || _hasEnded) && !State.HasArrived)
@@ -156,6 +159,7 @@ namespace Roomraft.Internal
             Token = response["sessionToken"].StringOrNull ?? "";
             State.ForgetPair();
             _hasEnded = response["ended"].IsTrue;
+            IsScript |= response["camelCase"].IsTrue;
             _isSeated = Token != "" && !_hasEnded;
             Link.OnEcho = (handled, range) => Acknowledge(handled, range, "the room does not acknowledge messages");
             var repeatRequests = Requests.Repeater();

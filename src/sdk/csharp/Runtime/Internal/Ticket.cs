@@ -16,7 +16,7 @@ namespace Roomraft.Internal
         readonly Line _line;
         readonly Backlog _backlog;
         readonly Latest<WaitInfo> _news;
-        readonly JsonValue _playerData;
+        readonly JsonValue _joinData;
         readonly JsonValue _input;
         /// <summary>Proves to the next server how long the player has waited.</summary>
         string _resume;
@@ -39,7 +39,7 @@ namespace Roomraft.Internal
             _news = new Latest<WaitInfo>(_backlog);
             Action<WaitInfo> tell = news => _caller.OnWait?.Invoke(news);
             _news.Add(tell, (news, _) => tell(news));
-            _playerData = context.Optional(options.PlayerData);
+            _joinData = context.JoinData(options.PlayerData);
             var party = options.Party;
             _input = queue
                 .With("skill", options.Skill)
@@ -54,7 +54,7 @@ namespace Roomraft.Internal
         /// <summary>A single search with the same input that is still running, or null.</summary>
         public Ticket RunningEqual => Others.FirstOrDefault(other => !other._line.IsClosed && other.Key == Key);
 
-        string Key => $"{_input} {_playerData}";
+        string Key => $"{_input} {_joinData}";
 
         string Queue => _input["queue"].StringOrNull;
 
@@ -175,7 +175,7 @@ namespace Roomraft.Internal
         async Task<Room> Enter(JsonValue match)
         {
             var input = JsonValue.EmptyObject.With("roomId", match["roomId"]).With("reservation", match["reservation"])
-                .With("playerData", _playerData);
+                .WithAll(_joinData);
             _joining = new Room(_context) { Team = (int)match["team"].Number };
             var room = await _joining.Enter(Call.Join(input, isRepeated: true), Queue);
             foreach (var other in Others) other.Replace();

@@ -142,6 +142,8 @@ namespace Roomraft
             return builder.ToObject();
         }
 
+        internal JsonValue WithAll(JsonValue fields) => fields.Keys.Aggregate(this, (all, key) => all.With(key, fields[key]));
+
         /// <summary>Like <see cref="As{T}"/>, with the default value for null.</summary>
         internal T OrDefault<T>() => IsNull && typeof(T) != typeof(JsonValue) ? default(T) : As<T>();
 
