@@ -1,9 +1,7 @@
 //! The first messages on a connection: each node sends its identity, cluster id and supported versions.
 
 use std::{
-    collections::BTreeSet,
     fmt,
-    net::SocketAddr,
     sync::{
         Arc,
         atomic::{AtomicU32, Ordering},

@@ -19,10 +19,15 @@ use crate::sleep::{Diary, join_and_leave};
 
 pub(crate) async fn until_check_gives(node: &Node, code: i32, reason: &str) {
     until(&format!("exit code {code}"), async || {
-        let told = run(&["status", "--check", "--ops", &node.ops]);
+        let told = with_token(node, &["status", "--check"]);
         if told.code == Some(code) && told.stderr.contains(reason) { Ok(()) } else { Err(told.stderr) }
     })
     .await;
+}
+
+fn with_token(node: &Node, arguments: &[&str]) -> test_support::command::Ended {
+    let variables = [("ROOMRAFT_OPS", node.ops.as_str()), ("ROOMRAFT_OPS_TOKEN", node.token())];
+    ended(roomraft().args(arguments).envs(variables).output().expect("the binary starts"))
 }
 
 #[tokio::test]
@@ -40,7 +45,7 @@ async fn exit_code_of_the_status_check_reflects_cluster_health() {
     until_check_gives(last, 1, "majority").await;
     assert!(last.status().await.expect("a status")["leader"].is_null());
     for command in ["status", "servers", "rooms"] {
-        let told = run(&[command, "--ops", &last.ops]);
+        let told = with_token(last, &[command]);
         assert!(told.code == Some(0) && told.stderr.contains("out of date"), "{command}: {}", told.stderr);
     }
     let secret = cluster.folder.path().join("secret").display().to_string();
@@ -70,6 +75,9 @@ async fn full_redis_fails_the_check_but_not_readiness() {
     let cluster = Cluster::started(1, &["--adapter", "redis", "--redis-url", &redis.url()]).await;
     redis.cli(&["config", "set", "maxmemory", "1"]);
     until_check_gives(cluster.any(), 3, "Redis is full").await;
+    let told = run(&["status", "--check", "--ops", &cluster.any().ops]);
+    assert!(told.code == Some(3) && told.stderr.contains("need the operators' token"), "{}", told.stderr);
+    assert!(!told.stdout.contains("Redis is full"), "a cause may name a room");
     cluster.any().ready().await;
     redis.cli(&["config", "set", "maxmemory", "0"]);
     until_check_gives(cluster.any(), 0, "").await;
@@ -112,7 +120,7 @@ async fn unserved_rooms(arguments: &[&str]) {
     node.http("/healthz").await.expect("the process works");
     let metrics = node.http("/metrics").await.expect("metrics");
     assert!(metrics.as_str().is_some_and(|text| text.contains("problems{kind=\"unserved_type\"} 3\n")), "{metrics}");
-    let table = ended(roomraft().args(["rooms", "--ops", &node.ops]).output().expect("the binary starts")).stdout;
+    let table = with_token(&node, &["rooms"]).stdout;
     assert!(table.contains(" diary ") && !table.contains('$'), "{table}");
     for (query, expected) in [
         ("journal", json!([[named, "named", "journal"]])),

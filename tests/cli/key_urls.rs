@@ -21,7 +21,7 @@ use test_support::{
     player::Player,
     process::{Cluster, Node, http},
     redis::RedisServer,
-    tokens::{Signer, now_seconds},
+    tokens::{Signer, now_seconds, signed_with_secret},
     wait::until,
 };
 use tokio::{
@@ -160,6 +160,32 @@ async fn unknown_key_id_triggers_a_rate_limited_download() {
     }
     let requests = provider.site.lock().requests as u64;
     assert!(requests <= 2 + began.elapsed().as_secs() / 10, "{requests} downloads");
+}
+
+#[tokio::test]
+async fn empty_key_set_revokes_the_keys_and_leaves_the_secret() {
+    const SECRET: &str = "the secret that the provider returns to";
+    let key = Key::new("leaked");
+    let provider = Provider::start("200 OK", &key.set()).await;
+    let secret = provider.folder.path().join("secret");
+    fs::write(&secret, SECRET).expect("written");
+    let mut node = provider.configure(provider.memory_node(), provider.port);
+    node.set_variable("ROOMRAFT_JWT_SECRET_FILE", secret.to_str().expect("text"));
+    node.start();
+    node.ready().await;
+    let logs_in_by_secret = async |secret: &str| {
+        let token = signed_with_secret(secret, json!({ "sub": "ben", "aud": "game", "exp": now_seconds() + 600 }));
+        let mut player = Player::connect(&node.gateway).await.expect("a connection");
+        player.call("Authenticate", json!({ "token": token })).await.expect("an answer")["success"] == true
+    };
+    assert_eq!(key.log_in(&node, "game").await, Ok(()));
+    assert!(logs_in_by_secret(SECRET).await && !logs_in_by_secret(&key.set()).await);
+
+    provider.answer("200 OK", r#"{"keys": []}"#);
+    for key in [&Key::new("unknown"), &key] {
+        assert!(key.log_in(&node, "game").await.is_err_and(|reason| reason.contains("kid")), "{}", key.0);
+    }
+    assert!(logs_in_by_secret(SECRET).await);
 }
 
 #[tokio::test]

@@ -228,6 +228,16 @@ async fn browser_sees_each_change_at_once_and_ranges_only_of_the_same_file() {
 }
 
 #[tokio::test]
+async fn data_directory_of_another_node_is_not_served() {
+    let files = ["raft/identity.json", "raft/log/1", "raft/packs/1", "redis/redis-node-id", "redis/lost-rooms/1"];
+    let site = Site::with(&[&files[..], &["page/identity.json"]].concat(), &[]).await;
+    for name in files {
+        assert_eq!(site.get(&format!("/{name}"), &[]).await.status, 404, "{name}");
+    }
+    assert_eq!(site.get("/page/identity.json", &[]).await.status, 200);
+}
+
+#[tokio::test]
 async fn nothing_hidden_or_outside_is_served() {
     let site = Site::with(&["page.html", ".env", ".git/config", "sub/.key", "../outside"], &[]).await;
     for (link, target) in

@@ -32,6 +32,19 @@ async fn one_of_the_requested_subprotocols_is_selected() {
 }
 
 #[tokio::test]
+async fn key_may_have_padding_bits_but_no_other_length() {
+    use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+
+    let server = alone().await;
+    let mut request = format!("ws://{}/", server.address()).into_client_request().expect("a URL");
+    request.headers_mut().insert("sec-websocket-key", "AQIDBAUGBwgJCgsMDQ4PEC==".parse().expect("a header"));
+    Raw { socket: connect_async(request).await.expect("the example of RFC 6455").0 }.assert_alive().await;
+    let short = format!("{UPGRADE}sec-websocket-key: c2hvcnQ=\r\nsec-websocket-version: 13\r\n\r\n");
+    let response = exchange(&server, short.as_bytes()).await;
+    assert!(response.starts_with("HTTP/1.1 400") && response.contains("Sec-WebSocket-Key"), "{response}");
+}
+
+#[tokio::test]
 async fn handshake_error_names_the_required_headers() {
     let server = alone().await;
     let old_version = format!("{UPGRADE}{KEY}sec-websocket-version: 8\r\n\r\n");

@@ -106,6 +106,34 @@ async fn registry_read_count_is_independent_of_watchers_and_filters() {
 }
 
 #[tokio::test]
+async fn room_is_listed_only_once_on_create_has_run() {
+    use roomraft::room::{RoomContext, RoomError};
+    use tokio::sync::Semaphore;
+
+    struct Slow(Arc<Semaphore>);
+    #[async_trait::async_trait]
+    impl roomraft::room::RoomHooks for Slow {
+        async fn on_create(&mut self, _: &mut RoomContext, _: Value) -> Result<(), RoomError> {
+            drop(self.0.acquire().await);
+            Ok(())
+        }
+    }
+    let (server, gate) = (alone().await, Arc::new(Semaphore::new(0)));
+    let of_rooms = Arc::clone(&gate);
+    server
+        .define("slow", roomraft::room::RoomConfig::new(), move || Slow(Arc::clone(&of_rooms)))
+        .expect("a valid type");
+    let mut visitor = Player::connect(&address(&server)).await.expect("connected");
+    let mut listed = async || visitor.call("ListRooms", json!({})).await.expect("a list")["rooms"].take();
+    let (_creator, ()) = tokio::join!(join(&server, json!({ "roomType": "slow" })), async {
+        until("the room", async || server.manager().rooms().pop().ok_or("none")).await;
+        assert_eq!(listed().await, json!([]));
+        gate.close();
+    });
+    assert_eq!(listed().await[0]["roomType"], "slow");
+}
+
+#[tokio::test]
 async fn backend_outage_marks_lists_as_stale() {
     let server = alone().await;
     let mut watcher = Watcher::start(&server, json!({})).await;

@@ -95,3 +95,24 @@ async fn shard_forgets_a_stopped_server_but_not_one_that_is_back() {
     until_gone(&redis, "*{arena#0}:server:s1").await;
     assert_eq!(redis.cli(&["hget", "dist:{arena#0}:server:s2", "status"]).trim(), "online");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn keys_that_a_crashed_server_has_not_listed_are_swept() {
+    let redis = RedisServer::start(&[]);
+    let writer = connected(RedisOptions::new([redis.url()])).await;
+    for key in ["over", "held"] {
+        writer.acquire_lock(key, TTL).await.unwrap().unwrap();
+    }
+    writer.disconnect().await.unwrap();
+    redis.cli(&["del", "dist:{sweeps}:due"]);
+    redis.cli(&["eval", LET_TIME_PASS, "0"]);
+    redis.cli(&["zadd", "dist:{lock:held}:expiries", "9000000000000", "lock"]);
+
+    let sweeper = connected(RedisOptions::new([redis.url()])).await;
+    until("the search", async || redis.cli(&["zrange", "dist:{sweeps}:due", "0", "-1"]).find("sweeps").ok_or("none"))
+        .await;
+    redis.cli(&["zadd", "dist:{sweeps}:due", "1", "dist:{sweeps}:"]);
+    until_gone(&redis, "*{lock:over}*").await;
+    assert_eq!(sweeper.acquire_lock("held", TTL).await.unwrap(), None);
+}

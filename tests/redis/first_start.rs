@@ -66,14 +66,18 @@ async fn sleep_starts_with_an_append_only_file_or_without_the_right_to_ask() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn sleep_without_an_append_only_file_is_only_logged_once_a_server_has_run() {
+async fn first_sleeping_type_needs_an_append_only_file_and_a_restart_does_not() {
     let (redis, log) = (RedisServer::start(&[]), test_support::log::Captured::start());
     let matches = DistributedRoomManager::new(Arc::new(adapter(&redis)), ManagerOptions::default());
     matches.define("match", RoomConfig::new(), RelayRoom::default).unwrap();
     matches.start().await.unwrap();
     matches.stop(true).await.unwrap();
+    assert!(matches!(start_guilds(adapter(&redis)).await, Err(AdapterError::Startup(_))));
 
-    let guilds = start_guilds(adapter(&redis)).await.unwrap();
+    let guilds = start_guilds(adapter(&redis).accept_no_aof(true)).await.unwrap();
     guilds.create(&"guild".parse().unwrap(), Value::Null).await.unwrap();
+    until("the rule", async || redis.cli(&["keys", "*sleep_rule"]).find("guild").ok_or("none")).await;
+    guilds.stop(true).await.unwrap();
+    let _guilds = start_guilds(adapter(&redis)).await.unwrap();
     until("the warning", async || (log.lines("without an append-only file") == 1).then_some(()).ok_or("none")).await;
 }

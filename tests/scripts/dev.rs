@@ -91,7 +91,8 @@ async fn failed_edit_of_a_room_ends_with_that_room() {
 async fn the_terminal_shows_stacks_and_what_a_restore_would_change() {
     let cluster = dev().await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
-    ada.error_of("state.gold = []; state.gold.ada = 5; missing()").await;
+    ada.error_of("missing()").await;
+    ada.client.send("run", "state.gold = []; state.gold.ada = 5".into()).await.expect("sent");
     for line in ["state.gold.ada is a named key", ":     at run (game.js:17:"] {
         logged(cluster.any(), line).await;
     }

@@ -195,3 +195,13 @@ async fn structured_clone_copies_deeply_and_random_is_not_the_engines() {
     let random = "const all = Array.from({ length: 99 }, Math.random); all.every((n) => n >= 0 && n < 1) && all.some((n) => n * 2 ** 52 % 1)";
     assert_eq!(ada.run(random).await, true);
 }
+
+#[tokio::test]
+async fn script_gets_the_data_of_a_join_in_camel_case_if_the_client_offers_it() {
+    let cluster =
+        in_memory("export default { onJoin: (room, { data }) => (room.state.names = Object.keys(data)) }", "").await;
+    let mut player = Player::connect(&cluster.any().gateway).await.expect("connected");
+    let input = json!({ "roomType": "game", "playerData": { "team_name": 1 }, "camelCase": { "playerData": { "teamName": 1 } } });
+    assert_eq!(player.call("JoinRoom", input).await.expect("a seat")["camelCase"], true);
+    assert_eq!(player.heard("$state").await.expect("the state")["names"], json!(["teamName"]));
+}

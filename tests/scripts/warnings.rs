@@ -1,13 +1,10 @@
 //! Code that runs, but not as its author expects, gets one warning. Healthy code that resembles it gets none.
 
 use roomraft::client::Event;
-use serde_json::{Value, json};
+use serde_json::json;
 use test_support::process::Cluster;
 
-use crate::{
-    dev::{dev, dev_with},
-    fixture::{Guest, MEMORY, PROBE, in_memory, logged, new_room, nodes, script_log},
-};
+use crate::fixture::{Guest, PROBE, in_memory, logged, new_room, script_log};
 
 /// The places of the reads must be right after text whose bytes, characters and lines differ.
 const READS_URL: &str = "const text = `é\r\n🦊`; /* a\n♠ */ globalThis.reads = { 'ü': 0, \
@@ -92,4 +89,21 @@ async fn the_load_names_only_the_classes_whose_new_fields_it_cannot_find() {
         in_memory(&format!("{classes}{}", PROBE.replace("inputs: {", &format!("{listed} inputs: {{"))), "").await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     assert_warnings(&cluster, &ada, &["a field that you add to Board", "a field that you add to Maze"]).await;
+}
+
+#[tokio::test]
+async fn lost_arguments_throw_and_a_missing_receiver_warns() {
+    let cluster = in_memory(&format!("// score\n{PROBE}"), "").await;
+    let mut ada = Guest::join(&cluster, "ada", new_room()).await;
+    for call in ["send(player.id, 'at', 3, 4)", "setTimer('turn', 9, 3, 4)", "broadcast('at', 3, {}, 4)"] {
+        assert_eq!(
+            ada.run(&format!("try {{ room.{call} }} catch (error) {{ error.name }}")).await,
+            "TypeError",
+            "{call}"
+        );
+    }
+    ada.run("room.send('gone-17', 'over'); room.send(player.id, 0, 'one'); room.broadcast(1, 'all')").await;
+    assert_eq!([ada.heard("0").await, ada.heard("1").await], ["one", "all"]);
+    ada.run("room.send('score', 5)").await;
+    assert_warnings(&cluster, &ada, &["no player has the id \"score\""]).await;
 }

@@ -248,7 +248,12 @@ impl Node {
 
     /// Sends a GET to the ops listener and returns the body as JSON. Fails on an error status.
     pub async fn http(&self, path: &str) -> Result<Value, String> {
-        get(&self.ops, path, self.variable("ROOMRAFT_OPS_TOKEN").unwrap_or(&TOKEN)).await
+        get(&self.ops, path, self.token()).await
+    }
+
+    /// The operators' token.
+    pub fn token(&self) -> &str {
+        self.variable("ROOMRAFT_OPS_TOKEN").unwrap_or(&TOKEN)
     }
 
     /// Returns the node's response to `GET /status`.

@@ -455,3 +455,21 @@ async fn a_copy_is_in_words_beside_the_last_release_and_survives_a_kill_in_any_m
         ada.does("set", json!({ "expect": { "shared": { "flags": flags } } })).await;
     }
 }
+
+#[tokio::test]
+async fn packet_rate_grows_with_the_seats() {
+    let cluster =
+        Cluster::started(1, &["--adapter", "memory", "--room", "six=sync,max_players=6;many=sync,max_players=50"])
+            .await;
+    for (room_type, rate) in [("six", 600), ("many", 1000)] {
+        let mut player = Player::connect(&cluster.any().gateway).await.expect("connected");
+        let input = json!({ "roomType": room_type, "private": true, "reservations": true, "reasons": true });
+        player.call("JoinRoom", input).await.expect("a seat");
+        let limits = until("the rate", async || {
+            player.send_text("[9]").await.expect("sent");
+            let limits = tokio::time::timeout(Duration::from_millis(200), player.message("$limits")).await;
+            limits.ok().and_then(Result::ok).filter(|limits| limits["packetsPerSecond"] != 200).ok_or("none")
+        });
+        assert_eq!(limits.await["packetsPerSecond"], rate);
+    }
+}

@@ -36,8 +36,9 @@ impl Handshake {
         let key = key.map(|key| std::mem::replace(key, HeaderValue::from_static("AAAAAAAAAAAAAAAAAAAAAA==")));
         match create_response_with_body(request, Body::empty) {
             Ok(mut response) => {
-                let accept = key.and_then(|key| derive_accept_key(key.as_bytes()).parse().ok());
-                response.headers_mut().extend(accept.map(|accept: HeaderValue| (header::SEC_WEBSOCKET_ACCEPT, accept)));
+                if let Some(accept) = key.and_then(|key| derive_accept_key(key.as_bytes()).parse().ok()) {
+                    response.headers_mut().insert(header::SEC_WEBSOCKET_ACCEPT, accept);
+                }
                 if let Some(name) = subprotocol(request.headers()) {
                     response.headers_mut().insert(header::SEC_WEBSOCKET_PROTOCOL, name);
                 }

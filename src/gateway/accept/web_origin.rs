@@ -47,6 +47,7 @@ mod tests {
             assert!(!page.is(other.as_bytes()), "{other}");
         }
         assert!("capacitor://localhost".parse::<WebOrigin>().unwrap().is(b"capacitor://localhost"));
+        assert!("https://Würfel.example".parse::<WebOrigin>().unwrap().is(b"https://xn--wrfel-kva.example"));
         for wrong in ["play.example.com", "https://a/b", "https://*.a", "https://", "*"] {
             assert!(wrong.parse::<WebOrigin>().is_err(), "{wrong}");
         }

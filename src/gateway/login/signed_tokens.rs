@@ -213,10 +213,17 @@ mod tests {
         let now = now_seconds();
         let unsigned = "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhZGEiLCJleHAiOjk5OTk5OTk5OTl9.";
         let foreign = signed_with_secret("another secret", json!({ "sub": "ada", "exp": now + 60 }));
+        let with_header =
+            |header| Signer::Secret(SECRET.as_bytes()).token(header, json!({ "sub": "ada", "exp": now + 60 }));
+        assert!(tokens.user(&with_header(json!({ "alg": "HS256", "typ": "application/at+JWT" }))).is_ok());
         let cases = [
             (signed(&json!({ "sub": "ada", "exp": now - 120 })), "has expired"),
             (signed(&json!({ "sub": "ada" })), "no exp"),
-            (signed(&json!({ "sub": "ada", "exp": "never" })), "exp"),
+            (signed(&json!({ "sub": "ada", "exp": "never" })), "exp must be a number"),
+            (signed(&json!({ "sub": 7, "exp": now + 60 })), "sub must be a string"),
+            (signed(&json!({ "sub": "ada", "exp": now + 60 })) + "\n", "line break"),
+            (with_header(json!({ "alg": "HS256", "typ": "logout+jwt" })), "typ"),
+            (with_header(json!(["HS256", null, null, null])), "not a token"),
             (signed(&json!({ "exp": now + 60 })), "no sub"),
             (signed(&json!({ "sub": "", "exp": now + 60 })), "player id"),
             (signed(&json!({ "sub": "ada", "exp": now + 600, "nbf": now + 300 })), "not valid yet"),

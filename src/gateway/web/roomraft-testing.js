@@ -208,6 +208,10 @@ function typeName(type) {
   if (typeof type != "string" && typeof type != "number") throw new TypeError("the type of a message must be a string or a number");
   return String(type);
 }
+function checkData(data, more) {
+  if (typeof data == "function" || more.some((value) => value !== void 0))
+    throw new TypeError("a message has one value as its data: put several into an object, and use request() for an answer");
+}
 function own2(target, key) {
   return key === "__proto__" && !Object.prototype.hasOwnProperty.call(target, key) && Object.defineProperty(target, key, { writable: !0, enumerable: !0, configurable: !0 }), key;
 }
@@ -760,13 +764,13 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
       }
     });
   }
-  /** @param {string} type @param {unknown} data */
-  send(type, data) {
-    return this.#returns.after(async () => this.#send(typeName(type), data));
+  /** @param {string} type @param {unknown} data @param {unknown[]} more */
+  send(type, data, ...more) {
+    return this.#returns.after(async () => (checkData(data, more), this.#send(typeName(type), data)));
   }
-  /** @param {string} type @param {unknown} data */
-  request(type, data) {
-    return this.#returns.after(async () => this.#request(typeName(type), data));
+  /** @param {string} type @param {unknown} data @param {unknown} [options] */
+  request(type, data, options = {}) {
+    return this.#returns.after(async () => (checkData(data, typeof options == "object" ? [] : [options]), this.#request(typeName(type), data)));
   }
   /** @param {unknown} input @param {number | undefined} seen */
   step(input, seen) {

@@ -1,6 +1,6 @@
 //! Names the stated settings that have no effect.
 
-use super::{Backend, NodeArguments, file::given_values};
+use super::{Backend, NodeArguments, stray_text::given_values};
 
 const RAFT: [&str; 18] = [
     "peers",

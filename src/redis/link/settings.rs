@@ -30,12 +30,16 @@ pub(in crate::redis) const APPEND_ONLY: Setting = Setting {
 };
 
 impl Setting {
+    fn is_safe(self, value: &str) -> bool {
+        self.safe.iter().any(|start| value.starts_with(start))
+    }
+
     /// Describes an unsafe value. Fails with the reason if the values are unknown.
     pub(in crate::redis) async fn flaw(self, link: &Link) -> Result<Option<String>, String> {
-        let Self { section, field, safe, problem } = self;
+        let Self { section, field, problem, .. } = self;
         let unknown = || format!("Redis does not show {} in INFO, so that is not checked", field.trim_end_matches(':'));
         let values = info(link, section, field).await.ok_or_else(unknown)?;
-        match values.iter().flatten().find(|value| !safe.iter().any(|start| value.starts_with(start))) {
+        match values.iter().flatten().find(|value| !self.is_safe(value)) {
             None if values.contains(&None) => Err(unknown()),
             found => Ok(found.map(|found| format!("{problem} (found {field}{found})"))),
         }
@@ -50,4 +54,15 @@ async fn info(link: &Link, section: &str, field: &str) -> Option<Vec<Option<Stri
         text.lines().find_map(|line| line.strip_prefix(field)).map(str::to_owned)
     };
     Some(reply.into_sequence().unwrap_or_else(|single| vec![single]).into_iter().map(value).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_known_eviction_policies_are_safe() {
+        let policies = ["noeviction", "volatile-ttl", "allkeys-lru", "optimistic-volatile"];
+        assert_eq!(policies.map(|policy| EVICTION.is_safe(policy)), [true, true, false, false]);
+    }
 }

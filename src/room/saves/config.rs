@@ -103,3 +103,19 @@ impl SaveConfig {
         Duration::from_secs(1).checked_div(self.copy_rate.min(COPY_RATE_MAX))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_named_room_sleeps_by_default_and_so_may_expire() {
+        let expiring = SaveConfig::new().expire_after(Duration::from_secs(1));
+        assert!(expiring.of_kind(RoomKind::Ordinary).check().is_err());
+        assert_eq!(expiring.of_kind(RoomKind::Named).sleep_rule(), SleepRule::ExpireAfter(1000));
+        assert_eq!(
+            SaveConfig::new().sleep_after(Duration::MAX).of_kind(RoomKind::Named).sleep_rule(),
+            SleepRule::StayAwake
+        );
+    }
+}

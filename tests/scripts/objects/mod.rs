@@ -3,6 +3,7 @@
 mod edits;
 mod graphs;
 mod new_releases;
+mod refused;
 mod shown;
 
 use roomraft::client::JoinOptions;

@@ -50,6 +50,7 @@ on_both_runtimes! {
     players_are_redirected_to_the_same_room
     players_meet_although_the_public_addresses_are_wrong
     a_player_logs_in
+    script_gets_names_in_camel_case
     client_fails_over_without_update_calls
     messages_to_a_hung_server_are_reported_as_possibly_lost
     player_follows_its_room_after_a_graceful_stop
@@ -136,6 +137,18 @@ async fn players_are_redirected_to_the_same_room(runtime: Runtime) {
 
 async fn players_meet_although_the_public_addresses_are_wrong(runtime: Runtime) {
     play(runtime, "PlayersAreRelayedIfTheyCannotFollowRedirects", crate::in_node::with_wrong_addresses().await).await;
+}
+
+async fn script_gets_names_in_camel_case(runtime: Runtime) {
+    let folder = tempfile::tempdir().expect("a throwaway folder");
+    let script = "export default { onCreate: (room, options) => (room.state.options = options),
+        inputs: { names: ({ state }, { data }, given) => [state.options, data, given].flatMap(Object.keys).join() } }";
+    fs::write(folder.path().join("game.js"), script).expect("written");
+    let mut node = Node::new(folder.path(), "s1").with(&["--adapter", "memory", "--room", "game=game.js"]);
+    node.run_in(folder.path());
+    node.start();
+    node.ready().await;
+    run(runtime, &["Live.AScriptGetsNamesInCamelCase", &node.gateway]).await;
 }
 
 async fn a_player_logs_in(runtime: Runtime) {

@@ -105,14 +105,23 @@ fn error_explains_why_a_key_is_unusable() {
         (KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap().serialize_pem(), "private"),
         (jwk().to_string()[..200].to_owned(), "not valid JSON"),
         (json!({ "keys": [] }).to_string(), "empty"),
+        (json!({ "kty": "EC", "key_ops": ["deriveKey"] }).to_string(), "not for signatures"),
         (json!({ "keys": [{ "kty": "EC", "d": "AA" }] }).to_string(), "private"),
         (json!({ "kty": "RSA", "n": "AQAB", "e": "AQAB" }).to_string(), "2048"),
         (json!({ "kty": "EC", "crv": "P-521", "x": "AA", "y": "AA" }).to_string(), "P-384"),
         (json!({ "kty": "oct", "k": "AA" }).to_string(), "--jwt-secret-file"),
     ] {
-        let problem = KeyFile::public(text.as_bytes()).err().expect(&text);
+        let problem = KeyFile::public(text.as_bytes()).map_or_else(Some, |file| file.why_empty).expect(&text);
         assert!(problem.contains(cause), "{text}: {problem}");
     }
+}
+
+#[test]
+fn coordinate_may_have_a_byte_for_its_sign() {
+    let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
+    let [x, y] = [1..33, 33..65].map(|part| URL_SAFE_NO_PAD.encode([&[0], &pair.public_key_raw()[part]].concat()));
+    let file = public(&json!({ "kty": "EC", "crv": "P-256", "x": x, "y": y }).to_string());
+    assert!(verifies(&file, &signature(&pair), ES256));
 }
 
 #[test]

@@ -137,7 +137,7 @@ impl LogStore {
     pub(in crate::raft) fn file_names(&self) -> Vec<String> {
         let Ok(stat) = self.shared.lock().log().map(raft_log::RaftLog::stat) else { return Vec::new() };
         let files = stat.closed_chunks.iter().chain([&stat.open_chunk]);
-        files.map(|file| raft_log::chunked_wal::Config::chunk_file_name(file.chunk_id)).collect()
+        files.map(|file| chunked_wal::Config::chunk_file_name(file.chunk_id)).collect()
     }
 
     /// Returns the current flush latency.

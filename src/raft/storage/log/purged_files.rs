@@ -51,7 +51,7 @@ fn follows(file: &Path, next: &Path) -> bool {
 
 /// Returns the file's byte offset in the whole log, parsed from its name.
 fn first_byte(file: &Path) -> Option<u64> {
-    raft_log::chunked_wal::Config::parse_chunk_file_name(file.file_name()?.to_str()?).ok()
+    chunked_wal::Config::parse_chunk_file_name(file.file_name()?.to_str()?).ok()
 }
 
 /// Whether these consecutive files record that all earlier entries were purged.

@@ -123,7 +123,7 @@ pub(super) fn log_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        if raft_log::chunked_wal::Config::parse_chunk_file_name(name).is_ok() {
+        if chunked_wal::Config::parse_chunk_file_name(name).is_ok() {
             files.push(path);
         }
     }
