@@ -106,6 +106,10 @@ pub(crate) fn session_over() -> JoinError {
     JoinError::NotFound("the session is unknown or over: join again".to_owned())
 }
 
+pub(in crate::room) fn seat_is_being_freed() -> JoinError {
+    JoinError::Unavailable("the seat is being freed: try again".to_owned())
+}
+
 /// Whether the error says that this server no longer owns the room.
 pub(crate) fn is_loss(error: &AdapterError) -> bool {
     matches!(

@@ -223,6 +223,21 @@ async fn stop_during_the_pause_keeps_the_moves() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn stop_at_any_step_of_a_restart_keeps_the_moves() {
+    for steps in 0..25 {
+        let (cluster, [mut ada, mut ben]) = begun::<Match, 2>(2).await;
+        let owner = (0..2).map(|server| cluster.manager(server)).find(|it| it.room(ben.room_id()).is_some());
+        let owner = owner.expect("an owner");
+        ada.say("bad", 0).await;
+        for _ in 0..steps {
+            tokio::task::yield_now().await;
+        }
+        drop(owner.stop(true).await);
+        assert_eq!(ask(&mut ben, "read").await, 3, "after {steps} steps");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn state_that_panics_by_itself_returns_to_the_snapshot_each_time() {
     let (_cluster, [mut ada, mut ben]) = begun::<Match<1>, 2>(1).await;
     for _ in 0..3 {

@@ -53,3 +53,21 @@ async fn newcomer_does_not_enter_a_room_that_ends_with_the_player_who_has_left()
     let refusal = Guest::try_join(&cluster, "cy", ada.room()).await.err().expect("no seat");
     assert!(refusal.contains("There is no room"), "{refusal}");
 }
+
+#[tokio::test]
+async fn login_whose_leave_a_panic_has_undone_gets_a_new_seat() {
+    let script = "export default { settings: { named: true, sleepAfterMs: 1 }, view: () => ({}),
+        onLeave(room) { if (room.state.isArmed) room.state.gone = () => {} },
+        onRestore(room) { room.state.isArmed = false },
+        inputs: { arm(room) { room.state.isArmed = true; room.save() } } }";
+    let mut cluster = crate::fixture::nodes(1, script, "", &crate::fixture::MEMORY);
+    crate::fixture::require_logins(&mut cluster);
+    cluster.start().await;
+    let call = json!({ "roomType": "game", "roomKey": "club" });
+    let mut ada = crate::fixture::log_in(&cluster, &crate::fixture::signed("ada")).await.expect("a login");
+    ada.call("JoinRoom", call.clone()).await.expect("a seat");
+    ada.say("arm", json!(null)).await.expect("sent");
+    ada.call("LeaveRoom", json!({})).await.expect("it leaves");
+    crate::fixture::logged(cluster.any(), "state.gone is a Function").await;
+    ada.call("JoinRoom", call).await.expect("a seat");
+}

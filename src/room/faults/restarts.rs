@@ -103,6 +103,16 @@ impl Restarts {
         self.0.lock().admitted.get(&room.room_id).is_some_and(|restart| restart.epoch == room.epoch)
     }
 
+    /// The rooms that have yet to start again.
+    pub(crate) fn due(&self) -> Vec<RoomEpoch> {
+        let recent = self.0.lock();
+        recent
+            .admitted
+            .iter()
+            .map(|(room_id, restart)| RoomEpoch { room_id: room_id.clone(), epoch: restart.epoch })
+            .collect()
+    }
+
     pub(crate) fn copy(&self, room_id: &RoomId, snapshot_version: u64) -> Option<Bytes> {
         let (version, content) = self.0.lock().admitted.get(room_id)?.copy.clone()?;
         (version == snapshot_version).then_some(content)

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::{Hosting, stalled_shard::wait_for_any_shard};
 use crate::{
-    adapter::retry,
+    adapter::{Consistency, retry},
     manager::{
         DistributedRoomManager,
         local_server::{LocalServer, Phase},
@@ -30,6 +30,9 @@ use crate::{
     },
     util::task::join_all,
 };
+
+/// A restart that keeps failing must not keep a drain going.
+const RESTART_ROUNDS_MAX: u32 = 5;
 
 impl DistributedRoomManager {
     /// Moves all rooms of this server to other servers. Returns when none is left, or reports those that stayed.
@@ -118,13 +121,32 @@ impl Drain {
         let mut drained = BTreeMap::new();
         let targets = Mutex::default();
         // Loop, because a join that began before the drain may still start a room.
-        while self.hosting.table.len() > 0 {
+        for round in 0.. {
+            if round < RESTART_ROUNDS_MAX {
+                self.while_leased(self.restart_after_panics()).await;
+            }
+            if self.hosting.table.len() == 0 {
+                break;
+            }
             let left = self.move_or_park(unsaved, &targets, &mut drained).await;
             if left.iter().any(|room| !room.has_ended()) {
                 break;
             }
         }
         DrainReport { rooms: drained.into_values().collect(), took: began.elapsed() }
+    }
+
+    /// Between a panic and its restart, a room is in no table, and only this server's memory has its last state.
+    async fn restart_after_panics(&self) {
+        let Some(server) = self.local.registration() else { return };
+        for room in self.local.shared.restarts.due() {
+            if let Ok(Some(record)) = self.local.adapter.room(&room.room_id, Consistency::Linearizable).await
+                && record.epoch == room.epoch
+                && record.server_id.as_ref() == Some(&server.server_id)
+            {
+                let _ = self.hosting.ensure_running(&server, &record);
+            }
+        }
     }
 
     /// Returns the rooms that have not moved.

@@ -77,7 +77,13 @@ impl RoomActor {
         let mut stop = self.receivers.stop.clone();
         // A disposal waits for the restore, because the last hooks need the saved state.
         let is_new = cause.is_none();
-        let interrupts = move |stop: &Stop| is_new || !matches!(stop, Stop::Dispose(_));
+        // So does a stop after a panic, which would otherwise park the room without its copy.
+        let has_copy = self.shared.restarts.is_admitted(&self.core().room_epoch());
+        let interrupts = move |stop: &Stop| match stop {
+            Stop::Dispose(_) => is_new,
+            Stop::Park => !has_copy,
+            _ => true,
+        };
         let made = tokio::select! {
             made = self.create_or_restore(start) => made,
             // A room that has not started yet has nothing to save.

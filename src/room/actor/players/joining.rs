@@ -16,7 +16,7 @@ use crate::{
             input::command::{Done, Returned},
         },
         core::Ended,
-        error::session_over,
+        error::{seat_is_being_freed, session_over},
         output::{counts::Counts, packets::left_message},
     },
 };
@@ -115,7 +115,7 @@ impl RoomActor {
                     // The registry may have confirmed the seat.
                     self.keep_seat_for_retry(entry.seat_id);
                 }
-                self.refuse_reconnect(entry, error, present).await;
+                self.refuse_reconnect(entry, error, present, replaces).await;
             }
         }
     }
@@ -147,14 +147,21 @@ impl RoomActor {
         self.check(outcome).await;
     }
 
-    async fn refuse_reconnect(&mut self, entry: SeatEntry, error: AdapterError, present: Option<Player>) {
+    async fn refuse_reconnect(
+        &mut self,
+        entry: SeatEntry,
+        error: AdapterError,
+        present: Option<Player>,
+        is_join: bool,
+    ) {
         let refused = match &error {
             AdapterError::Rejected(Rejection::TokenMismatch(_)) => session_over(),
             AdapterError::Rejected(Rejection::SeatUnknown(_)) => {
                 if let Some(player) = present.filter(|player| !player.connected()) {
                     self.remove(player.id(), "did not come back in time").await;
                 }
-                session_over()
+                // A rollback has undone the player's leave. Its next attempt gets a new seat.
+                if is_join { seat_is_being_freed() } else { session_over() }
             }
             AdapterError::Fenced { .. } | AdapterError::Rejected(Rejection::RoomUnknown(_)) => {
                 self.ending.set(Ended::Lost("the room has another owner".to_owned()));

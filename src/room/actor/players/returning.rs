@@ -6,10 +6,10 @@ use crate::{
     model::{KeptLogin, SeatId, TokenHash},
     protocol::REPLACED,
     room::{
-        JoinError, LastView, Player, SessionToken, Way,
+        LastView, Player, SessionToken, Way,
         actor::{PlayerJoin, RoomActor, SeatEntry},
         endings::{Endings, PlayerEnding},
-        error::session_over,
+        error::{seat_is_being_freed, session_over},
         output::{packets::left_message, recent::RecentPacket},
     },
 };
@@ -65,7 +65,7 @@ impl RoomActor {
             "joined again"
         };
         self.remove(&player_id, reason).await;
-        let _ = entry.reply.send(Err(JoinError::Unavailable("the seat is being freed: try again".to_owned())));
+        let _ = entry.reply.send(Err(seat_is_being_freed()));
     }
 
     /// Tells a device that returns with the seat's former token that it was replaced.
