@@ -14,7 +14,6 @@ use super::{
     hook::Hook,
     room::{SavedRoom, ScriptRoom},
     rules::Rules,
-    walk::state::Purpose,
 };
 use crate::{
     game::{
@@ -74,8 +73,7 @@ impl DirectWriter<ScriptRoom> for Rules {
     ) -> Option<()> {
         let mut notes = None;
         let json = words.quote(|sink| {
-            let written = room
-                .with_engine(Entry::Saving, |engine, _| engine.write_state(Purpose::Copy, &self.program.names, sink));
+            let written = room.with_engine(Entry::Saving, |engine, _| engine.write_state(&self.program.names, sink));
             notes = written.ok()?.notes.finish(&self.class_fields);
             Some(())
         })?;

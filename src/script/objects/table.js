@@ -94,7 +94,7 @@ function builtIn() {
   return (builtInEntries ??= [
     entry("Map", (map) => ({ keys: [...Map.prototype.keys.call(map)], values: [...Map.prototype.values.call(map)], ...ownFields(map) }), shownMap),
     entry("Set", (set) => ({ values: [...Set.prototype.values.call(set)], ...ownFields(set) }), (set) => [...set]),
-    entry("Date", (date) => [date.getTime()], (date) => date.toJSON()),
+    entry("Date", (date) => Object.assign([date.getTime()], date), (date) => date.toJSON()),
     ...TYPED_ARRAYS.split(" ").map((type) => entry(`${type}Array`, (items) => [...items], (items) => [...items])),
   ].filter(({ Class }) => Class))
 }

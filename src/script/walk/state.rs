@@ -35,17 +35,19 @@ const MOVED: usize = 1;
 const STATE: usize = 2;
 
 const GETTER: &str = "is a getter, and would not be one after a restore: compute the value in a function or in `view`";
-const NAMED_KEY: &str = "is a named key of an array, and would be lost: use an object instead of the array, or give its class `save` and `load`";
+const NAMED_KEY: &str = "is a named key of an array, and would be lost: use an object instead of the array, or copy the result of a regular expression with `[...match]`";
 const HIDDEN_KEY: &str = "is a symbol or a hidden key, and would be lost: use an ordinary key";
 const HALF_KEY: &str =
     "is a key with half of an emoji, which a restore would replace: call `toWellFormed()` on the key";
-const PRIVATE: &str = "has private or hidden fields, which would be lost: give its class `save` and `load`";
+const PRIVATE: &str = "has private or hidden fields, or its constructor adds it to a WeakMap or WeakSet. A restore would lose that: give its class `save` and `load`";
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::script) enum Purpose {
-    Snapshot,
-    /// It is taken too often to look for getters and for keys that JSON lacks. The next snapshot refuses those.
-    Copy,
+/// What a walk must know of its script.
+#[derive(Clone, Copy)]
+pub(in crate::script) struct Risks<'a> {
+    /// Whether to look for getters and hidden keys, which takes a call for each key.
+    pub(in crate::script) has_descriptors: bool,
+    /// The listed classes that keep fields outside their instances.
+    pub(in crate::script) hiding_classes: &'a [String],
 }
 
 /// What an engine keeps between the walks of its state.
@@ -70,14 +72,13 @@ impl StateWriter {
     pub(in crate::script) fn write(
         &self,
         state: Value<'_>,
-        purpose: Purpose,
-        hiding_classes: &[String],
+        Risks { has_descriptors, hiding_classes }: Risks<'_>,
         names: &Names,
         sink: &mut impl Sink,
     ) -> Result<WrittenState, Fault> {
         let js = &state.ctx().clone();
         let objects = self.objects.get();
-        let getter_of = (purpose == Purpose::Snapshot).then(|| Object::new(js.clone())?.get("__lookupGetter__"));
+        let getter_of = has_descriptors.then(|| Object::new(js.clone())?.get("__lookupGetter__"));
         let mut saver = Saver {
             getter_of: getter_of.transpose().or_fault(js)?,
             hiding_classes,
@@ -127,7 +128,7 @@ impl Found {
 struct Saver<'a, 'js, S> {
     walk: Walk<'a, 'js, S>,
     array_prototype: Option<Object<'js>>,
-    /// Set for a snapshot.
+    /// Set if the walk looks for getters.
     getter_of: Option<Function<'js>>,
     hiding_classes: &'a [String],
     constants: &'a AddressSet,
@@ -196,9 +197,7 @@ impl<'js, S: Sink> Saver<'_, 'js, S> {
         self.walk.output.count(0, array.len())?;
         let length = u32::try_from(array.len()).unwrap_or(u32::MAX);
         self.found[own].length = length;
-        if self.getter_of.is_some() {
-            self.refuse_named_keys(array)?;
-        }
+        self.refuse_named_keys(array)?;
         let opened = self.walk.output.sink.open(Container::List);
         for index in 0..length {
             let value: Value = caught(self.walk.output.js, array.get(index as usize))?;
@@ -231,7 +230,7 @@ impl<'js, S: Sink> Saver<'_, 'js, S> {
         for (position, atom) in object.keys::<Atom>().enumerate() {
             let atom = caught(js, atom)?;
             let key = caught(js, self.walk.keys.get(&atom, position))?;
-            if self.getter_of.is_some() && matches!(key, Key::Text(text) if text.contains('\u{fffd}')) {
+            if matches!(key, Key::Text(text) if text.contains('\u{fffd}')) {
                 refuse_half(&atom).map_err(|failure| failure.under(key))?;
             }
             let value: Value = caught(js, object.get(atom))?;
@@ -297,8 +296,16 @@ impl<'js, S: Sink> Saver<'_, 'js, S> {
     fn refuse_named_keys(&self, array: &Object<'js>) -> Walked {
         let js = self.walk.output.js;
         let length = Atom::from_predefined(js.clone(), PredefinedAtom::Length);
-        let last = array.own_keys::<Atom>(Filter::new().string().symbol()).next_back();
-        caught(js, last.transpose())?.filter(|key| *key != length).map_or(Ok(()), |key| refuse_key(js, &key, NAMED_KEY))
+        for key in array.own_keys::<Atom>(Filter::new().string().symbol()).rev() {
+            let key = caught(js, key)?;
+            if key == length {
+                break;
+            }
+            if !caught(js, array.get::<_, Value>(key.clone()))?.is_undefined() {
+                return refuse_key(js, &key, NAMED_KEY);
+            }
+        }
+        Ok(())
     }
 
     fn parts(&mut self, object: &Object<'js>, own: usize, depth: usize) -> Walked {
@@ -314,6 +321,11 @@ impl<'js, S: Sink> Saver<'_, 'js, S> {
             let buffer: Value = caught(self.walk.output.js, object.get("buffer"))?;
             if !self.buffers.insert(Address::of(&buffer)) {
                 return refuse("shares its buffer with another typed array, and would not after a restore: copy it");
+            }
+            let js = self.walk.output.js;
+            let last = caught(js, object.own_keys::<Atom>(Filter::new().string().symbol()).next_back().transpose())?;
+            if let Some(key) = last.filter(|key| !key.to_string_lossy().is_ok_and(|name| name.parse::<u32>().is_ok())) {
+                return refuse_key(js, &key, NAMED_KEY);
             }
         } else if class.form != Form::Loaded && !class.is_checked.replace(true) {
             let all = object.own_keys::<Atom>(Filter::new().string().symbol().private()).count();

@@ -19,6 +19,8 @@ async fn save_refuses_what_a_restore_would_change() {
     for (code, problem) in [
         ("state.gold = []; state.gold.ada = 500", "state.gold.ada is a named key"),
         ("state.rank = new Set([Object.assign([], { '-1': 1 })])", "state.rank.values[0].-1 is a named key"),
+        ("state.bytes = Object.assign(Uint8Array.of(1), { gold: 5 })", "state.bytes.gold is a named key"),
+        ("state.when = Object.assign(new Date(), { zone: 1 })", "state.when.zone is a named key"),
         ("state.bag = { items: [], get weight() { return 0 } }", "state.bag.weight is a getter"),
         ("state.seat = { [Symbol('mark')]: 1 }", "state.seat.mark is a symbol or a hidden key"),
         ("Object.defineProperty(state, 'top', { value: 1 })", "state.top is a symbol or a hidden key"),
@@ -34,6 +36,21 @@ async fn save_refuses_what_a_restore_would_change() {
     let healthy = "state.list = [...Deck.of(1), , 3]; state.list['0'] = { get: 1, '\\ufffd': 2, 7: 0 }; state.bare = Object.create(null)
         state.copy = { ...{ get one() { return 1 } } }; (state.cached = new Cached()).draw(); 'saved'";
     assert_eq!(Guest::join(&cluster, "ada", new_room()).await.run(healthy).await, "saved");
+}
+
+#[tokio::test]
+async fn so_does_a_copy() {
+    for (code, problem) in
+        [("state.gold = Object.assign([], { ada: 1 })", "named key"), ("state.bag = { get weight() {} }", "getter")]
+    {
+        let script = format!("export default {{ view: () => ({{}}), inputs: {{ spoil({{ state }}) {{ {code} }} }} }}");
+        let mut cluster = nodes(2, &script, ",snapshot_interval_ms=3600000", &[]);
+        cluster.start().await;
+        let mut ada = Guest::join(&cluster, "ada", new_room()).await;
+        ada.client.send("spoil", json!(null)).await.expect("sent");
+        ada.until(|event| *event == Event::RolledBack).await;
+        assert!(cluster.nodes.iter().any(|node| node.log().contains(problem)), "{problem}");
+    }
 }
 
 #[tokio::test]
