@@ -4,6 +4,7 @@
 //! This module has only plain data, parsing and serialization. JSON field names are camelCase. The logic is in
 //! [`registry`](crate::registry) and [`routing`](crate::routing).
 
+mod class_marks;
 pub(crate) mod encoding;
 mod event;
 pub(crate) mod expiry;
@@ -45,7 +46,7 @@ pub use place::{Coordinates, InvalidPlace, Place};
 pub(crate) use public::{InternalName, Names, Public};
 pub use query::RoomQuery;
 pub use room::{NewRoom, RoomFailure, RoomRegistration, RoomState, RoomUpdate};
-pub(crate) use room_file::{RoomFile, UNEDITED};
+pub(crate) use room_file::RoomFile;
 pub(crate) use room_filter::{IdSearch, RoomFilter};
 pub(crate) use round_trips::bare as bare_address;
 pub use round_trips::{InvalidRoundTrips, RoundTrips};

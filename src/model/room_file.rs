@@ -2,18 +2,15 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{
     Deserialize, Deserializer, Serialize,
     de::{Error, MapAccess, SeqAccess, Visitor},
 };
 
-use super::{InvalidId, Metadata, PlayerSnapshot, RoomId, RoomKind, RoomRegistration, RoomSnapshot, RoomType};
+use super::{
+    InvalidId, Metadata, PlayerSnapshot, RoomId, RoomKind, RoomRegistration, RoomSnapshot, RoomType, class_marks,
+};
 use crate::util::key_order::{KeyOrder, Ordered};
-
-/// The field of a script's notes with its state as it was exported, so that an import sees what has moved. It is in
-/// Base64, which a search and replace leaves alone.
-pub(crate) const UNEDITED: &str = "unedited";
 
 /// An exported room. A named room has a `key`, a single room only its type, and any other room a `room_id`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -34,6 +31,9 @@ pub(crate) struct RoomFile {
     pub(crate) metadata: Metadata,
     pub(crate) was_joined: bool,
     pub(crate) players: Vec<PlayerSnapshot>,
+    /// The key with which each instance in a script's state names its class.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    class_key: Option<String>,
     /// The `state` of the room's snapshot.
     pub(crate) saved: Ordered,
 }
@@ -51,14 +51,6 @@ impl RoomFile {
         metadata: Metadata,
         (mut snapshot, order): (RoomSnapshot, KeyOrder),
     ) -> Self {
-        let state = &mut snapshot.state;
-        let text = state["state"]["json"]
-            .as_str()
-            .filter(|_| state["scriptNotes"].is_object())
-            .map(|text| STANDARD.encode(text));
-        if let Some(text) = text {
-            state["scriptNotes"][UNEDITED] = text.into();
-        }
         let kind = room_type.kind();
         Self {
             room_type: room_type.defined(),
@@ -70,6 +62,7 @@ impl RoomFile {
             metadata,
             was_joined: snapshot.was_joined,
             players: snapshot.players,
+            class_key: class_marks::add(&mut snapshot.state),
             saved: Ordered { value: snapshot.state, order },
         }
     }
@@ -85,6 +78,11 @@ impl RoomFile {
             return Err("a room has a `key` or a `roomId`: remove one of them".to_owned());
         }
         Ok(file)
+    }
+
+    /// Makes `saved` a snapshot's state again. Fails if an edit has moved an instance away from its class.
+    pub(crate) fn remove_class_marks(&mut self) -> Result<(), String> {
+        self.class_key.take().map_or(Ok(()), |key| class_marks::remove(&mut self.saved.value, &key))
     }
 
     /// Returns the id that the room has under the type `name`.

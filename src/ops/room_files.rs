@@ -15,8 +15,8 @@ use crate::{
     util::{saved_text::text_file, threads::blocking},
 };
 
-/// Size limit of an imported file. It leaves space for a script's unedited state, indentation and UTF-16.
-const FILE_BYTES_MAX: usize = 7 * SNAPSHOT_BYTES_MAX;
+/// Size limit of an imported file. It leaves space for indentation and UTF-16.
+const FILE_BYTES_MAX: usize = 4 * SNAPSHOT_BYTES_MAX;
 const UPLOAD_TIME: Duration = Duration::from_mins(5);
 
 /// Reads the file in a request's body. Call this only for an authorized request.

@@ -42,7 +42,7 @@ pub(crate) struct Imported {
 
 impl DistributedRoomManager {
     /// Stores a file as a room, and starts that room here if possible. After a rejection nothing has changed.
-    pub(crate) async fn import_room(&self, file: RoomFile, options: &ImportOptions) -> AdapterResult<Imported> {
+    pub(crate) async fn import_room(&self, mut file: RoomFile, options: &ImportOptions) -> AdapterResult<Imported> {
         let local = &self.parts.local;
         let (room_id, room_type) = self.destination(&file, options).await?;
         room_id.check_names().map_err(|_| invalid("the room of a queue cannot be imported".to_owned()))?;
@@ -50,6 +50,8 @@ impl DistributedRoomManager {
             return Err(self.not_defined(&room_id, &room_type.defined()).await);
         };
         let is_copy = file.id_under(&file.room_type).ok().as_ref() != Some(&room_id);
+        let unmarked = blocking(move || file.remove_class_marks().map(|()| file)).await;
+        let file = unmarked.unwrap_or_else(|error| Err(error.to_string())).map_err(invalid)?;
         let RoomFile { is_locked, metadata, was_joined, players, saved, .. } = file;
         let metadata = if is_copy { metadata.with_match_label(None) } else { metadata };
         check_metadata(&metadata).map_err(|problem| invalid(format!("metadata: {problem}")))?;

@@ -2,14 +2,10 @@
 //!
 //! An edit may change values, and add or remove keys: `revive.js` skips a note whose value is gone.
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{
-    moves::{self, Kinds, is_container},
-    notes::{ClassFields, Reference},
-};
+use super::notes::{ClassFields, Reference};
 
 const BROKEN: &str = "saved.scriptNotes is not as it was exported";
 const ADVICE: &str = "or remove saved.scriptNotes, which leaves plain data";
@@ -22,8 +18,6 @@ struct Notes {
     values: Vec<Value>,
     #[serde(rename = "fields")]
     _fields: ClassFields,
-    /// A file of an earlier release lacks it.
-    unedited: Option<String>,
 }
 
 struct Place<'a> {
@@ -47,26 +41,15 @@ pub(in crate::script) fn check(state: &str, notes: &Value) -> Result<(), String>
         places.0.push(Place { value: places.child(parent, key)?, parent, key, length: number(length)? });
     }
     let mut rest = notes.values.as_slice();
-    let mut kinds = Kinds::new();
     while let [place, key, count, after @ ..] = rest {
         let marks;
         (marks, rest) = after.split_at_checked(number(count).unwrap_or(0)).ok_or(BROKEN)?;
         for (step, mark) in (0..).zip(marks) {
             let key = key.as_u64().map_or_else(|| key.clone(), |index| index.saturating_add(step).into());
             places.check_value(number(place)?, &key, mark, &notes.kinds)?;
-            if let Some(kind) = number(mark).ok().and_then(|mark| notes.kinds.get(mark)) {
-                let step = |key: &Value| key.as_str().map_or_else(|| key.to_string(), str::to_owned);
-                kinds.insert(places.keys(number(place)?, &key).into_iter().map(step).collect(), kind);
-            }
         }
     }
-    if !rest.is_empty() {
-        return Err(BROKEN.to_owned());
-    }
-    let Some(unedited) = &notes.unedited else { return Ok(()) };
-    let unedited: Value =
-        STANDARD.decode(unedited).ok().and_then(|text| serde_json::from_slice(&text).ok()).ok_or(BROKEN)?;
-    moves::check(&json!({ "state": unedited }), &holder, kinds).map_err(|problem| format!("{problem}, {ADVICE}"))
+    if rest.is_empty() { Ok(()) } else { Err(BROKEN.to_owned()) }
 }
 
 impl<'a> Places<'a> {
@@ -104,23 +87,21 @@ impl<'a> Places<'a> {
         }
     }
 
-    /// From `state` to the value.
-    fn keys<'k>(&'k self, mut place: usize, key: &'k Value) -> Vec<&'k Value> {
+    fn path(&self, mut place: usize, key: &Value) -> String {
         let mut keys = vec![key];
         while place > 0 {
             keys.push(self.0[place].key);
             place = self.0[place].parent;
         }
-        keys.reverse();
-        keys
-    }
-
-    fn path(&self, place: usize, key: &Value) -> String {
-        let step = |key: &Value| key.as_str().map_or_else(|| format!("[{key}]"), |name| format!(".{name:.64}"));
-        self.keys(place, key).into_iter().map(step).collect::<String>().trim_start_matches('.').to_owned()
+        let step = |key: &&Value| key.as_str().map_or_else(|| format!("[{key}]"), |name| format!(".{name:.64}"));
+        keys.iter().rev().map(step).collect::<String>().trim_start_matches('.').to_owned()
     }
 }
 
 fn number(value: &Value) -> Result<usize, String> {
     usize::deserialize(value).map_err(|_| BROKEN.to_owned())
+}
+
+fn is_container(value: &Value) -> bool {
+    value.is_object() || value.is_array()
 }

@@ -8,6 +8,5 @@
 pub(super) mod address;
 pub(super) mod class_fields;
 pub(super) mod import_check;
-mod moves;
 pub(super) mod notes;
 pub(super) mod table;

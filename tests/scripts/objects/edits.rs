@@ -84,4 +84,6 @@ async fn an_import_refuses_to_move_an_object_away_from_its_class() {
         let ended = operate(&cluster, &["import", "room.json", "--as", "game:copy"]);
         assert!(ended.stderr.contains(error) && (ended.code == Some(0)) == error.is_empty(), "{}", ended.stderr);
     }
+    let read = "state.turns.map((unit) => `${unit.constructor.name} ${Object.entries(unit)}`)";
+    assert_eq!(join(&cluster, "copy").await.run(read).await, json!(["Knight name,new", "Dragon name,new"]));
 }
