@@ -16,7 +16,7 @@ pub(super) fn add(saved: &mut Value) -> Option<String> {
     let text = saved["state"]["json"].as_str()?;
     let mut kinds = kinds(&saved["scriptNotes"])?;
     kinds.retain(|_, kind| matches!(kind.split(' ').next(), Some("instance" | "Map" | "Set")));
-    let key = (1..).map(|count| format!("{}class", "$".repeat(count))).find(|key| !text.contains(key))?;
+    let key = (1..=text.len()).map(|count| format!("{}class", "$".repeat(count))).find(|key| !text.contains(key))?;
     let mut state: Value = serde_json::from_str(text).ok().filter(|_| !kinds.is_empty())?;
     for (pointer, kind) in kinds {
         if let Some(Value::Object(fields)) = state.pointer_mut(&pointer) {

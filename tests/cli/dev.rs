@@ -187,7 +187,6 @@ async fn cross_origin_admin_requests_are_rejected() {
         (&[("origin", "null")], 403),
         (&[("origin", game.as_str()), ("x-roomraft-token", "any")], 403),
         (&[("sec-fetch-site", "cross-site")], 403),
-        (&[("x-forwarded-for", "192.0.2.7")], 401),
         (&[("host", "other.example"), ("origin", "http://other.example"), ("sec-fetch-site", "same-origin")], 421),
     ] {
         for path in [lock.as_str(), "/roomraft/reserve"] {

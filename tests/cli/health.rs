@@ -25,7 +25,7 @@ pub(crate) async fn until_check_gives(node: &Node, code: i32, reason: &str) {
     .await;
 }
 
-fn with_token(node: &Node, arguments: &[&str]) -> test_support::command::Ended {
+pub(crate) fn with_token(node: &Node, arguments: &[&str]) -> test_support::command::Ended {
     let variables = [("ROOMRAFT_OPS", node.ops.as_str()), ("ROOMRAFT_OPS_TOKEN", node.token())];
     ended(roomraft().args(arguments).envs(variables).output().expect("the binary starts"))
 }
@@ -120,7 +120,7 @@ async fn unserved_rooms(arguments: &[&str]) {
     node.http("/healthz").await.expect("the process works");
     let metrics = node.http("/metrics").await.expect("metrics");
     assert!(metrics.as_str().is_some_and(|text| text.contains("problems{kind=\"unserved_type\"} 3\n")), "{metrics}");
-    let table = with_token(&node, &["rooms"]).stdout;
+    let table = with_token(node, &["rooms"]).stdout;
     assert!(table.contains(" diary ") && !table.contains('$'), "{table}");
     for (query, expected) in [
         ("journal", json!([[named, "named", "journal"]])),

@@ -105,8 +105,7 @@ async fn room_list_finds_named_rooms_by_type_and_key() {
     cluster.start().await;
     let node = &cluster.nodes[0];
     visit(node, json!({ "roomType": "journal", "roomKey": "F\u{fc}chse" })).await;
-    let listed = roomraft().args(["rooms", "--type", "journal"]).env("ROOMRAFT_OPS", &node.ops).output();
-    let listed = ended(listed.expect("the binary starts")).stdout;
+    let listed = crate::health::with_token(node, &["rooms", "--type", "journal"]).stdout;
     let found = node.http("/rooms?search=%C3%BCch").await.expect("a list");
     assert_eq!(found["rooms"][0]["key"], "F\u{fc}chse");
     assert!(listed.contains("asleep") && listed.contains("F\u{fc}chse"), "{listed}");

@@ -51,7 +51,7 @@ async fn variable_with_a_mangled_name_is_refused_without_its_value() {
 async fn node_accepts_service_links_and_values_that_may_be_meant() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = folder.path().join("node.toml");
-    let toml = "\u{feff}region = '\"eu\"'\r\n";
+    let toml = "\u{feff}region = 'eu'\r\n";
     fs::write(&config, toml.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).expect("written");
     let mut node = node(folder.path());
     node.data_dir = folder.path().join("data-$HOSTNAME");
@@ -80,6 +80,7 @@ async fn node_without_a_name_finds_its_rooms_after_its_host_was_renamed() {
     let folder = tempfile::tempdir().expect("a folder");
     let root = folder.path().join("roomraft-data");
     let mut former = node(folder.path()).with(&["--room", "world=sync,auto_dispose=false"]);
+    former.set_variable("ROOMRAFT_OPS_TOKEN", "sesame");
     former.data_dir = root.join("former-host");
     let mut node = started(former).await;
     let (_player, place) = Player::join(&node.gateway, "world").await.expect("a seat");

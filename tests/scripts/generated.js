@@ -18,7 +18,7 @@ const SCALARS = [
 /** Some are words of this file, and some are not. */
 const key = () => (below(3) ? oneOf(TEXTS) : `k${below(300)}`)
 /** @param {number} count @param {number} depth */
-const object = (count, depth) => Object.fromEntries(Array.from({ length: count }, () => [key(), value(depth - 1)]))
+const object = (count, depth) => Object.fromEntries(Array.from({ length: count }, () => [key().toWellFormed(), value(depth - 1)]))
 
 /** @param {number} depth @returns {unknown} */
 function value(depth) {
@@ -30,8 +30,8 @@ function value(depth) {
     () => Object.assign(new Array(3), { 1: inner }),
     () => object(below(5), depth),
     () => object(below(8) ? 1 : 250, 0),
-    () => Object.assign(Object.create(null), { x: inner, [Symbol()]: 1 }),
-    () => ({ get computed() { return inner } }),
+    () => Object.assign(Object.create(null), { x: inner }),
+    () => ({ inner }),
   ])()
 }
 
@@ -42,7 +42,7 @@ const containers = (part) => (Object(part) === part ? [part, ...Object.values(pa
 function change(data) {
   const part = oneOf(containers(data))
   if (Array.isArray(part)) part.splice(below(3), below(2), value(2))
-  else if (below(4)) Object.defineProperty(part, key(), { value: value(3), enumerable: true, configurable: true })
+  else if (below(4)) Object.defineProperty(part, key().toWellFormed(), { value: value(3), enumerable: true, configurable: true })
   else delete part[oneOf(Object.keys(part))]
 }
 

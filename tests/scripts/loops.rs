@@ -15,13 +15,15 @@ use crate::fixture::{Guest, MEMORY, metric, new_room, nodes};
 const ROOMS: usize = 24;
 const SCRIPT: &str = "
     const spin = (state, place) => { while (state.loopsIn === place); }
+    class Game { loopsIn = ''; save() { spin(this, 'save'); return 0 } static load() { return new Game() } }
     export default {
-      state: () => ({ loopsIn: '', get saved() { spin(this, 'save'); return 0 } }),
+      classes: { Game },
+      state: () => ({ game: new Game() }),
       inputs: {
-        loop(room, player, place) { room.state.loopsIn = place; spin(room.state, 'input'); if (place === 'save') room.save() },
+        loop(room, player, place) { room.state.game.loopsIn = place; spin(room.state.game, 'input'); if (place === 'save') room.save() },
         think() { for (const began = Date.now(); Date.now() - began < 300; ); return 'done' },
       },
-      view: (state) => (spin(state, 'view'), {}),
+      view: (state) => (spin(state.game, 'view'), {}),
     }";
 
 /// Starts a node with one worker, and so with 16 permits, and one player in each of its rooms.

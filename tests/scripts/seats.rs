@@ -4,7 +4,7 @@ use roomraft::client::Event;
 use serde_json::json;
 use test_support::{redis::RedisServer, wait::until};
 
-use crate::fixture::{Guest, PROBE, in_memory, new_room, nodes};
+use crate::fixture::{Guest, MEMORY, PROBE, in_memory, new_room, nodes};
 
 async fn newcomer_replaces_the_player_who_has_left(backend: &[&str]) {
     let mut cluster = nodes(1, PROBE, ",max_players=2,snapshot_interval_ms=0", backend);
@@ -60,7 +60,7 @@ async fn login_whose_leave_a_panic_has_undone_gets_a_new_seat() {
         onLeave(room) { if (room.state.isArmed) room.state.gone = () => {} },
         onRestore(room) { room.state.isArmed = false },
         inputs: { arm(room) { room.state.isArmed = true; room.save() } } }";
-    let mut cluster = crate::fixture::nodes(1, script, "", &crate::fixture::MEMORY);
+    let mut cluster = nodes(1, script, "", &MEMORY);
     crate::fixture::require_logins(&mut cluster);
     cluster.start().await;
     let call = json!({ "roomType": "game", "roomKey": "club" });

@@ -70,13 +70,14 @@ async fn an_import_refuses_to_move_an_object_away_from_its_class() {
     let code = "state.turns = [new Knight(), new Dragon()]; state.heroes = { ada: new Knight() }; state.graves = {}";
     join(&cluster, "club").await.run(code).await;
     let mut file = exported(&cluster, "game:club");
-    let (knight, dragon, renamed) = (json!({ "name": "knight" }), json!({ "name": "dragon" }), json!({ "name": "x" }));
+    let state: Value = serde_json::from_str(file["saved"]["state"]["json"].as_str().expect("text")).expect("JSON");
+    let [knight, dragon] = [0, 1].map(|index| &state["turns"][index]);
+    let [sir, smaug] = ["Knight", "Dragon"].map(|class| json!({ "name": "new", "$class": class }));
     for (turns, heroes, graves, error) in [
-        (json!([dragon, knight]), json!({ "ada": knight }), json!({}), "state.turns.1 has moved to state.turns.0"),
-        (json!([renamed, renamed]), json!({ "ada": knight }), json!({}), "state.turns.0 and state.turns.1"),
-        (json!([knight, dragon]), json!({ "bob": renamed }), json!({}), "state.heroes.ada and state.heroes.bob"),
-        (json!([knight, dragon]), json!({}), json!({ "ada": knight }), "has moved to state.graves.ada"),
-        (json!([knight, renamed]), json!({}), json!({ "count": 1 }), ""),
+        (json!([dragon, knight]), json!({}), json!({}), r#"state.turns.0 would no longer be a "Dragon""#),
+        (json!([knight, dragon]), json!({ "bob": sir }), json!({}), "state.heroes.bob would no longer"),
+        (json!([knight, dragon]), json!({}), json!({ "ada": knight }), "state.graves.ada would no longer"),
+        (json!([sir, smaug]), json!({}), json!({ "ada": { "name": "knight" } }), ""),
     ] {
         file["saved"]["state"]["json"] =
             json!({ "turns": turns, "heroes": heroes, "graves": graves }).to_string().into();

@@ -15,7 +15,6 @@ const MODULE: &str = "class Deck extends Array {}
 
 #[tokio::test]
 async fn save_refuses_what_a_restore_would_change() {
-    let cluster = in_memory(MODULE, "").await;
     for (code, problem) in [
         ("state.gold = []; state.gold.ada = 500", "state.gold.ada is a named key"),
         ("state.rank = new Set([Object.assign([], { '-1': 1 })])", "state.rank.values[0].-1 is a named key"),
@@ -28,6 +27,8 @@ async fn save_refuses_what_a_restore_would_change() {
         ("state.deck = Deck.of(1)", "state.deck is a Deck, which `classes` does not list"),
         ("state.hand = new Compiled()", "state.hand has private or hidden fields"),
     ] {
+        // A node logs one refused save at a time.
+        let cluster = in_memory(MODULE, "").await;
         let mut ada = Guest::join(&cluster, "ada", new_room()).await;
         ada.client.send("run", json!(code)).await.expect("sent");
         ada.until(|event| *event == Event::RolledBack).await;
@@ -35,6 +36,7 @@ async fn save_refuses_what_a_restore_would_change() {
     }
     let healthy = "state.list = [...Deck.of(1), , 3]; state.list['0'] = { get: 1, '\\ufffd': 2, 7: 0 }; state.bare = Object.create(null)
         state.copy = { ...{ get one() { return 1 } } }; (state.cached = new Cached()).draw(); 'saved'";
+    let cluster = in_memory(MODULE, "").await;
     assert_eq!(Guest::join(&cluster, "ada", new_room()).await.run(healthy).await, "saved");
 }
 

@@ -82,7 +82,7 @@ impl RoomActor {
         let interrupts = move |stop: &Stop| match stop {
             Stop::Dispose(_) => is_new,
             Stop::Park => !has_copy,
-            _ => true,
+            Stop::Abandon(_) => true,
         };
         let made = tokio::select! {
             made = self.create_or_restore(start) => made,
