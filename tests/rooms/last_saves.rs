@@ -70,6 +70,24 @@ async fn stop_waits_for_slow_saves_and_each_is_sent_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn stop_between_a_panic_and_the_restart_saves_the_state_from_before_the_panic() {
+    let worlds = Worlds::changed(1, 10).await;
+    let ((room, guest), handle) = (&worlds.rooms[0], &worlds.cluster.handles[1]);
+    let saved = async || worlds.cluster.backend.load_snapshot(room).await.expect("an answer");
+    say(&worlds.host, guest, "save", Value::Null).await;
+    eventually("a snapshot", async || saved().await.is_some()).await;
+    handle.latency.set(SECOND / 100).expect("the first latency");
+    // The restart has to wait for the registry.
+    handle.unavailable.store(true, Ordering::SeqCst);
+    say(&worlds.host, guest, "write", json!("last")).await;
+    drop(worlds.host.handle_message(&guest.id, "panic", Value::Null).await);
+    eventually("its task ends", async || worlds.host.room(room).is_none()).await;
+    handle.unavailable.store(false, Ordering::SeqCst);
+    worlds.host.stop(true).await.expect("a stop");
+    assert_eq!(saved().await.expect("a snapshot").state["written"], "last");
+}
+
+#[tokio::test(start_paused = true)]
 async fn failed_save_is_repeated() {
     let worlds = Worlds::changed(3, 10).await;
     let handle = Arc::clone(&worlds.cluster.handles[1]);

@@ -6,7 +6,7 @@ use roomraft::{
     game::{TestCluster, TestPlayer},
     prelude::*,
 };
-use tokio::{task::yield_now, time::sleep};
+use tokio::time::sleep;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -220,31 +220,6 @@ async fn stop_during_the_pause_keeps_the_moves() {
     // The stop reports the panic.
     drop(owner.expect("an owner").stop(true).await);
     assert_eq!(ask(&mut ben, "read").await, 3);
-}
-
-#[tokio::test(start_paused = true)]
-async fn stop_at_any_step_of_a_restart_keeps_the_moves() {
-    for steps in 0..25 {
-        let (cluster, [mut ada, mut ben]) = begun::<Match, 2>(2).await;
-        let owner = (0..2).map(|server| cluster.manager(server)).find(|it| it.room(ben.room_id()).is_some());
-        let owner = owner.expect("an owner");
-        let room_id = ben.room_id().clone();
-        let stop_after_the_panic = async {
-            for _ in 0..10_000 {
-                if owner.room(&room_id).is_none() {
-                    break;
-                }
-                yield_now().await;
-            }
-            assert!(owner.room(&room_id).is_none(), "the room is between its panic and its restart");
-            for _ in 0..steps {
-                yield_now().await;
-            }
-            drop(owner.stop(true).await);
-        };
-        tokio::join!(ada.say("bad", 0), stop_after_the_panic);
-        assert_eq!(ask(&mut ben, "read").await, 3, "after {steps} steps");
-    }
 }
 
 #[tokio::test(start_paused = true)]
