@@ -67,7 +67,8 @@ async fn survives_a_kill(script: &str, first: usize) {
     let folder = tempfile::tempdir().expect("a folder");
     // The script starts the processes, so the `Node` values serve only to provide addresses and make HTTP calls.
     let numbered: Vec<_> = (0..first + 3).map(|n| Node::new(folder.path(), &format!("s{n}"))).collect();
-    let (_shell, nodes) = (Shell::run(&with_ports(script, &numbered), folder.path()), &numbered[first..]);
+    let script = format!("export ROOMRAFT_OPS_TOKEN={}\n{}", numbered[0].token(), with_ports(script, &numbered));
+    let (_shell, nodes) = (Shell::run(&script, folder.path()), &numbered[first..]);
     for node in nodes {
         node.ready().await;
     }
