@@ -74,7 +74,11 @@ impl Connection {
     }
 
     async fn seat(&mut self, name: &str) -> Value {
-        self.answer(name, json!({ "roomId": "arena-1", "playerId": "p1", "sessionToken": "token" })).await
+        let mut input =
+            self.answer(name, json!({ "roomId": "arena-1", "playerId": "p1", "sessionToken": "token" })).await;
+        let attempt = input.as_object_mut().and_then(|input| input.remove("attempt"));
+        assert!(attempt.is_some_and(|attempt| attempt[1].is_u64()), "each call for a seat has a number");
+        input
     }
 }
 

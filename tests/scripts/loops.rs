@@ -15,9 +15,9 @@ use crate::fixture::{Guest, MEMORY, metric, new_room, nodes};
 const ROOMS: usize = 24;
 const SCRIPT: &str = "
     const spin = (state, place) => { while (state.loopsIn === place); }
-    class Game { loopsIn = ''; save() { spin(this, 'save'); return 0 } static load() { return new Game() } }
+    class Game { loopsIn = '' }
     export default {
-      classes: { Game },
+      classes: { Game: { class: Game, save: (game) => (spin(game, 'save'), 0), load: () => new Game() } },
       state: () => ({ game: new Game() }),
       inputs: {
         loop(room, player, place) { room.state.game.loopsIn = place; spin(room.state.game, 'input'); if (place === 'save') room.save() },

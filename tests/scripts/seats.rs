@@ -69,5 +69,7 @@ async fn login_whose_leave_a_panic_has_undone_gets_a_new_seat() {
     ada.say("arm", json!(null)).await.expect("sent");
     ada.call("LeaveRoom", json!({})).await.expect("it leaves");
     crate::fixture::logged(cluster.any(), "state.gone is a Function").await;
-    ada.call("JoinRoom", call).await.expect("a seat");
+    let refusal = ada.call("JoinRoom", call.clone()).await.expect_err("the former seat is freed first");
+    assert_eq!(refusal.code(), "UNAVAILABLE", "clients try again");
+    until("a seat", async || ada.call("JoinRoom", call.clone()).await).await;
 }

@@ -184,33 +184,33 @@ await $.#awaitFirstState(),s&&$.#ending?.reason==="replaced")throw $.#ending;thr
 "abort",n)}return $}get[Symbol.toStringTag](){return"Room"}get status(){return this.#status}get address(){return this.#link?.url??""}get ping(){return this.#link?.heartbeat.ping}get[CLOCK_PING](){
 return this.#link?.heartbeat.clockPing}get[MEMORY](){return{seen:this.#seen.stored,hasUndelivered:this.#inbox.hasUndelivered,playerData:this.#playerData}}get #linkToRoom(){
 return this.#hasEnded?void 0:this.#link}timeLeft(e){let t=this.#deadlines.get(e);return t===void 0?void 0:Math.max(t-Date.now(),0)}send(e,t,...i){return checkData(t,i),this.#status!==
-"left"&&this.#outbox.send({type:typeName(e),data:t},this.#linkToRoom)}async request(e,t,i={}){checkData(t,typeof i=="object"?[]:[i]);let{timeoutMs:r=this.#config.timeoutMs}=i;if(this.
-#leaving||this.#status==="left")throw failure("UNAVAILABLE",`"${e}" was not sent: the player has left the room`);if(!this.token)throw new RoomraftError("INVALID_REQUEST",`"${e}" was no\
-t sent: spectators cannot make requests`);return this.#requests.request(typeName(e),t,r,this.#outbox.position)}onMessage(e,t){return this.#inbox.on(e,t)}onBinary(e){return this.
-#inbox.on(BINARY,e)}onStatus(e){return subscribe(this.#statusHandlers,e)}onState(e){return this.state!==void 0&&defer(()=>notify([e],this.state,this.state)),subscribe(this.#stateHandlers,
-e)}onOwn(e){return this.own!==void 0&&defer(()=>notify([e],this.own)),subscribe(this.#ownHandlers,e)}onTick(e){return subscribe(this.#tickHandlers,e)}onRollback(e){return subscribe(this.
-#rollbacks.handlers,e)}leave(){return this.#leaving??=this.#leave(),this.#leaving}async #leave(){this.#wantsToLeave=!0,this.#onEnd?.(this.id),this.
-#requests.isIdle||await this.#requests.untilIdle();for(let e=LEAVE_TIMEOUT_MS;this.#link&&e>0;e-=LEAVE_RETRY_MS){let t=await this.#link.request("LeaveRoom",{},e).catch(
-i=>i);if(isTemporary(t)||(this.#isSeated=!1),t?.code!=="RATE_LIMITED")break;await new Promise(i=>setTimeout(i,LEAVE_RETRY_MS))}this.#finish()}async[GIVE_UP](){this.#link&&await giveUpSeat(
-this.#link),this.#finish()}[REPLACE](){this.#finish(removal(REPLACED))}async #awaitFirstState(){let e=()=>this.#finish(failure("TIMEOUT","the room did not send \
-its state")),t=countdown(this.#config.timeoutMs,e,()=>this.#link?.heartbeat.isTransferring),i=await this.#firstState;if(t(),i)throw i}#receive(e,t){if(this.#rollbacks.
-observe(e,t),this.#moments.observe(e),e===BINARY)this.#receiveBinary(t);else if(e==="RoomMessage")this.#receiveMessage(t);else if(e==="$recent"){this.#seen.catchUp(t,!this.
-token)&&this.#inbox.deliver(MISSED,{},!0);for(let i of t.messages??[])this.#receive("RoomMessage",{...i,late:i.type!==MISSED})}else if(e==="$redirect"){let i=failure("UNAVAILABLE","the\
- room has moved to another server");this.#reconnect(i,resolveRedirect(t.address,this.address))}else e==="$timers"?this.#deadlines=new Map(Object.entries(t).map(([i,r])=>[i,Date.now()+r])):
-e==="$tick"?notify(this.#tickHandlers,...t):e==="$restored"?this.#requests.repeater()():e==="$cutOff"?this.#moveIfPossible():e==="$uncertain"&&"handled"in t?this.#acknowledge(
-t,"the room's server was lost"):e==="$uncertain"&&this.#reportUncertain(withoutRequests(t.messages),"the room's server was lost")}async #moveIfPossible(){let e=this.#link,t=e&&
-await probeOtherServer(this.#config,e.url);t&&e===this.#link&&this.#reconnect(failure("UNAVAILABLE","the server is cut off from its cluster"),t)}#acknowledge(e,t){this.
-#link&&this.#reportUncertain(toMessages(this.#outbox.acknowledge(e,this.#link)),t)}#reportUncertain(e,t){e.length&&notify(this.#statusHandlers,this.#status,
-{error:failure("UNAVAILABLE",t),uncertain:e,unsent:[]})}#receiveBinary(e){let t=new Reader(e,this.#config);if(!t.isState)return this.#seen.addBinary(),this.#inbox.deliver(
-BINARY,e,!0);this.#moments.receive(t.isOwn,()=>{if(t.isOwn)return this.#setOwn(t.read(this.own).value);let{value:i,changes:r}=t.read(this.state);return this.#setState(i,r,i===r)})}#receiveMessage(e){
-let{type:t,data:i}=e;if(!this.#seen.add(e))return;if(t==="$response")return this.#requests.receive(i);if(t==="$own")return this.#moments.receive(!0,()=>this.#setOwn(updated(
-this.own,e,this.#config)));if(t==="$state")return this.#moments.receive(!1,()=>this.#setJsonState(e));if(this.#inbox.deliver(t,i,t[0]!=="$"||t===MISSED,e.late),t!=="$le\
-ft")return;let r=removal(i.reason);if(i.canReconnect)return this.#reconnect(r);if(!this.#hasEnded)return this.#finish(r);this.#ending=r,this.#settleFirstState(),
-this.#disconnect(),setTimeout(()=>this.#finish(r))}#setJsonState(e){let t=this.#setState(updated(this.state,e,this.#config),e.data,e.whole);return()=>{t(),this.
-#inbox.deliver("$state",e.data)}}#setState(e,t,i){return this.state=e,i&&this.own!==void 0&&(this.own=void 0,setTimeout(()=>this.own===void 0&&this.#setOwn(void 0)(),OWN_STATE_WAIT_MS)),
-this.#settleFirstState(),()=>notify(this.#stateHandlers,e,t)}#setOwn(e){return this.own=e,()=>{notify(this.#ownHandlers,e),this.#inbox.deliver("$own",e)}}async #takeSeat(e,t,i,r,a){
-this.#search=e;let{link:s,response:$,relayedPast:n}=await e.run(t,i,r,a);if(this.#relayedPast=n,this.#search=void 0,this.#status==="left")return giveUpSeat(s),s.close();
-this.#link=s,s.heartbeat.tolerance=this.#tolerance,this.#connectedAt=Date.now(),this.id=$.roomId,this.playerId=$.playerId,this.token=$.sessionToken,this.#hasEnded=!!$.ended,
+"left"&&this.#outbox.send({type:typeName(e),data:t},this.#linkToRoom)}async request(e,t,i={}){if(checkData(t,typeof i=="object"?[]:[i]),this.#leaving||this.#status==="l\
+eft")throw failure("UNAVAILABLE",`"${e}" was not sent: the player has left the room`);if(!this.token)throw new RoomraftError("INVALID_REQUEST",`"${e}" was not sent: spectators cannot make requests`);return this.
+#requests.request(typeName(e),t,i.timeoutMs??this.#config.timeoutMs,this.#outbox.position)}onMessage(e,t){return this.#inbox.on(e,t)}onBinary(e){return this.#inbox.
+on(BINARY,e)}onStatus(e){return subscribe(this.#statusHandlers,e)}onState(e){return this.state!==void 0&&defer(()=>notify([e],this.state,this.state)),subscribe(this.#stateHandlers,e)}onOwn(e){
+return this.own!==void 0&&defer(()=>notify([e],this.own)),subscribe(this.#ownHandlers,e)}onTick(e){return subscribe(this.#tickHandlers,e)}onRollback(e){return subscribe(this.#rollbacks.
+handlers,e)}leave(){return this.#leaving??=this.#leave(),this.#leaving}async #leave(){this.#wantsToLeave=!0,this.#onEnd?.(this.id),this.#requests.
+isIdle||await this.#requests.untilIdle();for(let e=LEAVE_TIMEOUT_MS;this.#link&&e>0;e-=LEAVE_RETRY_MS){let t=await this.#link.request("LeaveRoom",{},e).catch(i=>i);if(isTemporary(
+t)||(this.#isSeated=!1),t?.code!=="RATE_LIMITED")break;await new Promise(i=>setTimeout(i,LEAVE_RETRY_MS))}this.#finish()}async[GIVE_UP](){this.#link&&await giveUpSeat(this.#link),
+this.#finish()}[REPLACE](){this.#finish(removal(REPLACED))}async #awaitFirstState(){let e=()=>this.#finish(failure("TIMEOUT","the room did not send its state")),t=countdown(
+this.#config.timeoutMs,e,()=>this.#link?.heartbeat.isTransferring),i=await this.#firstState;if(t(),i)throw i}#receive(e,t){if(this.#rollbacks.observe(e,t),this.
+#moments.observe(e),e===BINARY)this.#receiveBinary(t);else if(e==="RoomMessage")this.#receiveMessage(t);else if(e==="$recent"){this.#seen.catchUp(t,!this.token)&&this.#inbox.
+deliver(MISSED,{},!0);for(let i of t.messages??[])this.#receive("RoomMessage",{...i,late:i.type!==MISSED})}else if(e==="$redirect"){let i=failure("UNAVAILABLE","the room has moved to another s\
+erver");this.#reconnect(i,resolveRedirect(t.address,this.address))}else e==="$timers"?this.#deadlines=new Map(Object.entries(t).map(([i,r])=>[i,Date.now()+r])):e==="$tick"?notify(this.
+#tickHandlers,...t):e==="$restored"?this.#requests.repeater()():e==="$cutOff"?this.#moveIfPossible():e==="$uncertain"&&"handled"in t?this.#acknowledge(t,"the room's ser\
+ver was lost"):e==="$uncertain"&&this.#reportUncertain(withoutRequests(t.messages),"the room's server was lost")}async #moveIfPossible(){let e=this.#link,t=e&&await probeOtherServer(
+this.#config,e.url);t&&e===this.#link&&this.#reconnect(failure("UNAVAILABLE","the server is cut off from its cluster"),t)}#acknowledge(e,t){this.#link&&this.#reportUncertain(
+toMessages(this.#outbox.acknowledge(e,this.#link)),t)}#reportUncertain(e,t){e.length&&notify(this.#statusHandlers,this.#status,{error:failure("UNAVAILABLE",t),uncertain:e,
+unsent:[]})}#receiveBinary(e){let t=new Reader(e,this.#config);if(!t.isState)return this.#seen.addBinary(),this.#inbox.deliver(BINARY,e,!0);this.#moments.receive(
+t.isOwn,()=>{if(t.isOwn)return this.#setOwn(t.read(this.own).value);let{value:i,changes:r}=t.read(this.state);return this.#setState(i,r,i===r)})}#receiveMessage(e){let{type:t,data:i}=e;
+if(!this.#seen.add(e))return;if(t==="$response")return this.#requests.receive(i);if(t==="$own")return this.#moments.receive(!0,()=>this.#setOwn(updated(this.own,e,this.
+#config)));if(t==="$state")return this.#moments.receive(!1,()=>this.#setJsonState(e));if(this.#inbox.deliver(t,i,t[0]!=="$"||t===MISSED,e.late),t!=="$left")return;let r=removal(
+i.reason);if(i.canReconnect)return this.#reconnect(r);if(!this.#hasEnded)return this.#finish(r);this.#ending=r,this.#settleFirstState(),this.#disconnect(),
+setTimeout(()=>this.#finish(r))}#setJsonState(e){let t=this.#setState(updated(this.state,e,this.#config),e.data,e.whole);return()=>{t(),this.#inbox.deliver("$st\
+ate",e.data)}}#setState(e,t,i){return this.state=e,i&&this.own!==void 0&&(this.own=void 0,setTimeout(()=>this.own===void 0&&this.#setOwn(void 0)(),OWN_STATE_WAIT_MS)),this.#settleFirstState(),
+()=>notify(this.#stateHandlers,e,t)}#setOwn(e){return this.own=e,()=>{notify(this.#ownHandlers,e),this.#inbox.deliver("$own",e)}}async #takeSeat(e,t,i,r,a){this.
+#search=e;let{link:s,response:$,relayedPast:n}=await e.run(t,i,r,a);if(this.#relayedPast=n,this.#search=void 0,this.#status==="left")return giveUpSeat(s),s.close();this.
+#link=s,s.heartbeat.tolerance=this.#tolerance,this.#connectedAt=Date.now(),this.id=$.roomId,this.playerId=$.playerId,this.token=$.sessionToken,this.#hasEnded=!!$.ended,
 this.#isSeated=!!this.token&&!this.#hasEnded,s.onEcho=v=>this.#acknowledge(v,"the room does not acknowledge messages");let o=this.#requests.repeater(),h=this.#outbox.
 resume($,this.#linkToRoom,o);return o(),this.#setStatus("playing",void 0,h),s.listen((v,p)=>{this.#link===s&&(this.ping!==void 0&&(this.#tolerance=s.heartbeat.tolerance=
 1),this.#receive(v,p))},v=>this.#link===s&&this.#reconnect(v)),$}async #reconnect(e,t){if(this.#leaving&&this.#requests.isIdle)return this.#finish();

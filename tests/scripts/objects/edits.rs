@@ -40,7 +40,7 @@ async fn an_import_refuses_only_the_edits_that_would_mislead_the_notes() {
         file
     };
     for (edit, error) in [
-        ((r#""heroes":["#, r#""heroes":[{},"#), "state.heroes has 2 items instead of 1"),
+        ((r#"}],"target""#, r#"},{}],"target""#), "state.heroes has 2 items instead of 1"),
         ((r#""home":{"x":1"#, r#""home":{"x":2"#), "state.goal and state.home are one object"),
         ((r#""values":["#, r#""values":[1,"#), "state.gold is a Map"),
     ] {

@@ -18,8 +18,11 @@ impl RoomActor {
     /// Returns the join if its player is new to the room.
     pub(super) async fn unless_seated(&mut self, join: PlayerJoin, way: Way) -> Option<PlayerJoin> {
         let Some(seated) = self.core().player(&join.player_id).filter(|_| way != Way::Watch) else { return Some(join) };
-        let is_undone = way == Way::Token && join.entry.connection.arrival().remembers;
-        if is_undone && seated.session_token().is_none() {
+        let arrival = join.entry.connection.arrival();
+        let is_undone = way == Way::Token && arrival.remembers;
+        // Only clients that number their calls are sure to say whether their token is more than a reservation.
+        let may_be_undone = is_undone || (way == Way::Token && arrival.attempt.is_none());
+        if may_be_undone && seated.session_token().is_none() {
             // A crash has undone the player's leave and its next join, and nobody has returned to the former seat.
             self.remove(&join.player_id, "joined again").await;
             return Some(join);
