@@ -10,7 +10,7 @@ use crate::{
     codec,
     model::{KeptLogin, PlayerId, RoomId, SeatId},
     quic::FRAME_BYTES_MAX,
-    room::{Arrival, DisconnectCause, Goal, JoinError, JoinedRoom, Outgoing, Redirect},
+    room::{Arrival, DisconnectCause, Goal, JoinError, JoinedRoom, Outgoing, Redirect, output::arrival::Attempt},
 };
 
 /// The newest frame version that this server supports. Each server publishes its version, and a stream uses the lower
@@ -18,7 +18,7 @@ use crate::{
 pub(super) const VERSION: u32 = 8;
 /// The version of 0.2.0.
 pub(super) const VERSION_MIN: u32 = 7;
-/// The first version with [`ToGateway::Acknowledged`] and [`ToGateway::Returned`].
+/// The first version with [`ToHost::Attempt`], [`ToGateway::Acknowledged`] and [`ToGateway::Returned`].
 pub(super) const ACKNOWLEDGES_FROM: u32 = 8;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,6 +101,8 @@ pub(super) enum ToHost {
     Arrive { player: u32, entry: Entry, call: Option<String>, login: KeptLogin, arrival: Arrival },
     /// Like `Say`, with the number that the client has given the message.
     Send { player: u32, number: u64, message: Bytes, send: u64 },
+    /// Completes the `arrival` of the next frame.
+    Attempt { attempt: Option<Attempt>, left: Vec<SeatId> },
 }
 
 /// A frame from a room's server to a gateway.

@@ -102,13 +102,16 @@ impl RemotePlayers<'_> {
             let problem = format!("frames of version {version}, this server reads {VERSION_MIN} to {VERSION}");
             return Err(QuicError::Malformed(problem));
         }
+        let mut next_attempt = (None, Vec::new());
         while let Some(frame) = read_message(stream).await? {
             match frame {
                 ToHost::Enter { .. } | ToHost::EnterAs { .. } => {
                     return Err(QuicError::Malformed("an entry of an earlier version".to_owned()));
                 }
+                ToHost::Attempt { attempt, left } => next_attempt = (attempt, left),
                 ToHost::Arrive { player, entry, call, login, arrival } => {
-                    self.let_in(player, entry, call, login, arrival);
+                    let (attempt, left) = std::mem::take(&mut next_attempt);
+                    self.let_in(player, entry, call, login, Arrival { attempt, left, ..arrival });
                 }
                 // Blocking the whole stream on a full mailbox is fine: all players on the stream are in the same room.
                 ToHost::Say { player, number, message } => self.say(player, number, &message, None).await,

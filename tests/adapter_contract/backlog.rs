@@ -88,7 +88,7 @@ async fn http(ops: SocketAddr, path: &str) -> Value {
         let response = if url.contains("/admin/") {
             ureq::post(&url).header("x-roomraft-token", "token").send_empty()
         } else {
-            ureq::get(&url).call()
+            ureq::get(&url).header("x-roomraft-token", "token").call()
         };
         serde_json::from_str(&response.unwrap().body_mut().read_to_string().unwrap()).unwrap()
     };

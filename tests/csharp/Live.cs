@@ -83,14 +83,14 @@ public static class Live
     /// <summary>The second argument is a token for "ada". A guest's token and its id follow.</summary>
     public static async Task AScriptGetsNamesInCamelCase()
     {
-        async Task<string> Names(ClientOptions options)
+        Func<ClientOptions, Task<string>> names = async options =>
         {
             var data = new JoinOptions { Options = new { MapName = 1 }, PlayerData = new { TeamName = 1 } };
             var room = await new Client(Harness.Arguments[0], options).CreateAsync("game", data);
             return await room.RequestAsync<string>("names", new { TargetId = 1 });
-        }
-        Equal("mapName,teamName,targetId", await Names(new ClientOptions()));
-        Equal("map_name,team_name,target_id", await Names(new ClientOptions { Naming = JsonNaming.SnakeCase }));
+        };
+        Equal("mapName,teamName,targetId", await names(new ClientOptions()));
+        Equal("map_name,team_name,target_id", await names(new ClientOptions { Naming = JsonNaming.SnakeCase }));
     }
 
     public static async Task APlayerLogsIn()

@@ -29,6 +29,7 @@ use crate::{
 /// The default of `--voters-max`.
 const VOTERS_MAX: usize = 5;
 const SECRET: &str = "a secret of these drills alone";
+const TOKEN: &str = "a-token-of-these-drills";
 
 pub struct Servers {
     pub cluster: Cluster,
@@ -148,7 +149,7 @@ impl Servers {
     pub async fn drain(&mut self, server: usize) {
         let node = take_out(&mut self.cluster.nodes[server], &self.world, "draining");
         let mut command = Command::new(&self.game);
-        command.args(["drain", "--ops", &node.ops]).env("ROOMRAFT_SECRET", SECRET).kill_on_drop(true);
+        command.args(["drain", "--ops", &node.ops]).env("ROOMRAFT_OPS_TOKEN", TOKEN).kill_on_drop(true);
         let output = timeout(DEADLINE, command.output()).await.expect("the drain ends").unwrap();
         assert!(output.status.success(), "{} was not drained: {output:?}", node.server_id);
     }
@@ -201,6 +202,7 @@ fn configure(mut node: Node, plan: &Plan, folder: &Path, internet: &Internet) ->
     }
     node.with(&["--public-address", "127.0.0.1", "--fast-failover", &plan.fast_failover.to_string()])
         .with_variable("ROOMRAFT_SECRET", SECRET)
+        .with_variable("ROOMRAFT_OPS_TOKEN", TOKEN)
         .with_variable("TOKIO_WORKER_THREADS", "2")
         .with_variable("DRILL_BANK", &folder.join(BANK).display().to_string())
 }

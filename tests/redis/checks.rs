@@ -102,7 +102,7 @@ async fn withdrawn_permissions_are_logged_and_clear_no_problem() {
     let cluster = started(1, &[redis.url()], &[]).await;
     redis.cli(&["acl", "setuser", "default", "-unsubscribe", "-info"]);
     until_logged(cluster.any(), "may not run UNSUBSCRIBE").await;
-    until_logged(cluster.any(), "does not answer INFO").await;
+    until_logged(cluster.any(), "does not show maxmemory_policy").await;
     until_ready_with(cluster.any(), "unsafe_redis", "noeviction").await;
 }
 

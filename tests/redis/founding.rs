@@ -32,7 +32,12 @@ async fn server(name: &str, redis: RedisOptions, capacity: u32) -> Server {
     let secret = ClusterSecret::parse("a secret of these tests").unwrap();
     let relay = RelayOptions::new(([127, 0, 0, 1], 0).into(), ClusterSecurity::Secret(secret));
     let builder = Server::builder().bind_address([127, 0, 0, 1].into()).port(0).relay(relay);
-    let server = builder.adapter(Arc::new(RedisAdapter::new(redis))).distributed(options).build().await.unwrap();
+    let server = builder
+        .adapter(Arc::new(RedisAdapter::new(redis).accept_no_aof(true)))
+        .distributed(options)
+        .build()
+        .await
+        .unwrap();
     server.manager().define_named("guild", RoomConfig::new(), RelayRoom::default).unwrap();
     // Its rooms count towards the capacity in other shards.
     server.define("arena", RoomConfig::new(), RelayRoom::default).unwrap();

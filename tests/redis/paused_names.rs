@@ -54,8 +54,10 @@ impl Game {
             snapshot_interval: Duration::ZERO,
             ..ManagerOptions::default()
         };
-        let manager =
-            DistributedRoomManager::new(Arc::new(RedisAdapter::new(RedisOptions::new(self.redis.urls()))), options);
+        let manager = DistributedRoomManager::new(
+            Arc::new(RedisAdapter::new(RedisOptions::new(self.redis.urls())).accept_no_aof(true)),
+            options,
+        );
         game::define::<Purse>(&manager, &self.stalled).unwrap();
         game::define::<Purse>(&manager, &self.private).unwrap();
         manager.define_named(&self.named, RoomConfig::new(), game::hosted::<Purse>).unwrap();

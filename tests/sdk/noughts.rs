@@ -53,7 +53,7 @@ async fn game_in_chromium_keeps_its_turn_timer_across_sleep_and_a_server_crash()
         page.run("room.leave()").await.expect("it leaves");
     }
     let version = asleep_after(&cluster, 0).await;
-    let mut operators_page = browser.open(&format!("http://{}/", cluster.nodes[0].ops)).await;
+    let mut operators_page = crate::operators_page::open(&browser, &cluster.nodes[0]).await;
     operators_page.until(&format!("/noughts \\(named room\\)\\s+asleep/.test({SHOWN})"), SHOWN).await;
     for node in &mut cluster.nodes {
         node.kill();

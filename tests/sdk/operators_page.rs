@@ -1,6 +1,5 @@
 //! Tests what the operators' web page shows.
 
-use roomraft::quic::ClusterSecret;
 use serde_json::json;
 use test_support::{
     command::run,
@@ -9,7 +8,15 @@ use test_support::{
     redis::RedisServer,
 };
 
-use crate::chromium::Browser;
+use crate::chromium::{Browser, Page};
+
+/// Opens a node's page, and enters its token.
+pub(crate) async fn open(browser: &Browser, node: &Node) -> Page {
+    let mut page = browser.open(&format!("http://{}/", node.ops)).await;
+    page.shows("Enter the operators' token").await;
+    page.fill("#token", node.token()).await;
+    page
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
@@ -21,7 +28,7 @@ async fn page_in_chromium_shows_a_failover_and_can_lock_a_room() {
     let at_leader = Player::connect(&cluster.nodes[leader].gateway).await.expect("a gateway");
     let _at_leader = at_leader.join_with(json!({ "roomType": "relay", "private": true })).await.expect("a seat");
     let browser = Browser::start();
-    let mut page = browser.open(&format!("http://{}/", cluster.nodes[watched].ops)).await;
+    let mut page = open(&browser, &cluster.nodes[watched]).await;
     let text = "document.body.innerText";
     page.until("document.body.innerText.includes('Healthy: 3 servers')", text).await;
 
@@ -31,10 +38,6 @@ async fn page_in_chromium_shows_a_failover_and_can_lock_a_room() {
     page.until("document.querySelector('#events').innerText.includes('room failed over')", text).await;
     page.until("/\\d KiB/.test(document.querySelector('#rooms').innerText)", text).await;
 
-    let secret = std::fs::read_to_string(cluster.folder.path().join("secret")).expect("the secret");
-    let token = ClusterSecret::parse(&secret).expect("a secret").ops_token();
-    let enter = format!("token.value = '{token}'; token.dispatchEvent(new Event('input')); true");
-    page.run(&enter).await.expect("the token is entered");
     page.click(&place.room_id).await;
     page.click("Lock").await;
     page.until("document.querySelector('#rooms').innerText.includes('live, locked')", text).await;
@@ -47,7 +50,7 @@ async fn page_in_chromium_and_commands_call_no_dead_server_online() {
     let mut cluster = Cluster::started(3, &[]).await;
     let _player = Player::join(&cluster.nodes[0].gateway, "relay").await.expect("a seat");
     let (browser, ops) = (Browser::start(), cluster.nodes[0].ops.clone());
-    let mut page = browser.open(&format!("http://{ops}/")).await;
+    let mut page = open(&browser, &cluster.nodes[0]).await;
     page.shows("Healthy: 3 servers, 1 room, 1 seat taken.").await;
 
     cluster.nodes[1..].iter_mut().for_each(Node::kill);
@@ -59,7 +62,8 @@ async fn page_in_chromium_and_commands_call_no_dead_server_online() {
     let status = run(&["status", "--ops", &ops]).stdout;
     assert!(status.contains("seats taken: 1 in all") && !status.contains("online"), "{status}");
     assert_eq!(status.matches("unreachable").count(), 2, "{status}");
-    assert!(run(&["rooms", "--ops", &ops]).stdout.contains("paused"));
+    let secret = cluster.folder.path().join("secret");
+    assert!(run(&["rooms", "--ops", &ops, "--secret-file", secret.to_str().expect("UTF-8")]).stdout.contains("paused"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -67,7 +71,7 @@ async fn page_in_chromium_and_commands_call_no_dead_server_online() {
 async fn page_in_chromium_marks_the_figures_of_a_dead_node_as_old() {
     let mut cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
     let browser = Browser::start();
-    let mut page = browser.open(&format!("http://{}/", cluster.any().ops)).await;
+    let mut page = open(&browser, cluster.any()).await;
     page.shows_in("#members", "s1\tleader").await;
 
     cluster.nodes[0].kill();
@@ -95,7 +99,7 @@ async fn page_in_chromium_counts_seats_and_keeps_the_totals_without_redis() {
         seats.push(player.join_with(json!({ "roomType": room_type })).await.expect("a seat"));
     }
     let browser = Browser::start();
-    let mut page = browser.open(&format!("http://{}/", node.ops)).await;
+    let mut page = open(&browser, &node).await;
     page.shows("Healthy: 1 server, 2 rooms, 4 seats taken.").await;
 
     redis.kill();

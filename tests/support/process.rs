@@ -253,7 +253,7 @@ impl Node {
 
     /// The operators' token.
     pub fn token(&self) -> &str {
-        self.variable("ROOMRAFT_OPS_TOKEN").unwrap_or(&TOKEN)
+        self.variable("ROOMRAFT_OPS_TOKEN").map_or(&TOKEN, str::trim)
     }
 
     /// Returns the node's response to `GET /status`.

@@ -293,7 +293,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<Vec<u8>> {
     NodeConfig::checked(&NodeArguments { adapter: backend, ..given }, 1, Findings::default()).ok().and(None)
 }
 
-fn merged(flags: NodeArguments) -> Result<NodeArguments, ConfigError> {
+pub(super) fn merged(flags: NodeArguments) -> Result<NodeArguments, ConfigError> {
     let mut given = file::merge_named(flags)?;
     // A Redis URL implies `--adapter redis`. So does an empty one, or each server would form a cluster of its own.
     if given.adapter.is_none() && given.redis_url.is_some() {

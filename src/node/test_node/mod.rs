@@ -156,8 +156,9 @@ impl TestNode {
     async fn start(&mut self, flags: Vec<String>) -> Outcome<()> {
         let flags = Flags::try_parse_from(OWN_FLAGS.split(' ').map(str::to_owned).chain(flags));
         let given = flags.map_err(|error| clap_line(&error))?.node;
-        // The test is the webhook. An empty URL also overrides that of a file.
-        let mut config = NodeConfig::load(NodeArguments { webhook: Some(String::new()), ..given }, 0)?;
+        // The test is the webhook, whatever the flags and the file say.
+        let mut config =
+            NodeConfig::load(NodeArguments { webhook: None, config: None, ..super::config::merged(given)? }, 0)?;
         let Backend::Memory(options) = &config.backend else { return Err("a test needs --adapter memory".into()) };
         let options = MemoryOptions { clock: self.clock.clone(), ..options.clone() };
         let adapter = Arc::new(self.memory.get_or_insert_with(|| MemoryAdapter::new(options)).sibling());

@@ -21,8 +21,11 @@ pub(crate) struct Arrival {
     pub(crate) last_send: u64,
     /// The JSON of its `playerData`, for a spectator, or in case a rollback has undone its join.
     pub(crate) player_data: Option<Arc<str>>,
+    /// A relay sends this and `left` in a frame of their own, since version 7 has only the fields above.
+    #[serde(skip)]
     pub(crate) attempt: Option<Attempt>,
     /// The seats that it has left, although their rooms may not know that yet.
+    #[serde(skip)]
     pub(crate) left: Vec<SeatId>,
     /// Whether its gateway asks for it, perhaps on a line that the client has given up.
     #[serde(skip)]

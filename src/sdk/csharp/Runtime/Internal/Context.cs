@@ -52,10 +52,10 @@ namespace Roomraft.Internal
         /// <summary>The fields of a join with the game's data, also as a script would name it if that differs.</summary>
         public JsonValue JoinData(object playerData, object options = null)
         {
-            JsonValue Data(bool isForScript) => JsonValue.EmptyObject
+            Func<bool, JsonValue> data = isForScript => JsonValue.EmptyObject
                 .With("options", options == null ? null : ToJson(options, isForScript))
                 .With("playerData", playerData == null ? null : ToJson(playerData, isForScript));
-            JsonValue usual = Data(false), forScript = Data(true);
+            JsonValue usual = data(false), forScript = data(true);
             return usual.Equals(forScript) ? usual : usual.With("camelCase", forScript);
         }
 

@@ -211,7 +211,7 @@ func _run(task: _Task, outcome_of: Callable) -> Variant:
 	if problem:
 		task.finish(RoomraftError.new("INVALID_REQUEST", problem))
 		return outcome_of.call(task)
-	if _context.leave_count > 0:
+	if _context.left_tokens:
 		# Ends their backoffs, since a join waits for them.
 		_context.woke.emit()
 	_loop.add(task)
