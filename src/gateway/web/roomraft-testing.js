@@ -968,9 +968,9 @@ var TestGame = class {
   }
   /** @param {string} roomId */
   async state(roomId) {
-    let { state: { json }, scriptNotes } = (await this.saved(roomId)).saved;
+    let { classKey, saved: { state: { json }, scriptNotes } } = await this.saved(roomId);
     if (typeof json != "string") throw new TypeError(`${roomId} is not the room of a script`);
-    let state = JSON.parse(json);
+    let state = JSON.parse(json, (key, value) => key === classKey ? void 0 : value);
     return revive(state, scriptNotes), state;
   }
   /** @param {string} roomId */

@@ -43,7 +43,8 @@ async fn sessions_in_godot_begin_and_end_with_the_engines_signals() {
 #[ignore = "needs godot"]
 async fn peers_in_godot_stay_below_the_announced_packet_rate() {
     let (project, folder) = (Project::new().await, tempfile::tempdir().expect("a throwaway folder"));
-    let node = start(Node::new(folder.path(), "s1"), &["--packets-per-second", "30", "--packets-burst", "60"]).await;
+    let node = start(Node::new(folder.path(), "s1"), &["--packets-per-second", "6", "--packets-burst", "60"]).await;
+    // The players of a `sync` room with eight seats may send five times the rate.
     run(&project, &["peer_calls.test_no_limit_is_exceeded", &node.gateway, "30"]).await;
 }
 

@@ -88,9 +88,9 @@ class TestGame {
 
   /** @param {string} roomId */
   async state(roomId) {
-    const { state: { json }, scriptNotes } = (await this.saved(roomId)).saved
+    const { classKey, saved: { state: { json }, scriptNotes } } = await this.saved(roomId)
     if (typeof json !== "string") throw new TypeError(`${roomId} is not the room of a script`)
-    const state = JSON.parse(json)
+    const state = JSON.parse(json, (key, value) => (key === classKey ? undefined : value))
     revive(state, scriptNotes)
     return state
   }
