@@ -50,12 +50,10 @@ impl Query {
 
     fn ask_with(&self, path: &str, authorization: Option<String>) -> Result<Value, Failure> {
         let address = self.address()?;
-        let request = || agent(QUERY_TIMEOUT).get(format!("http://{address}{path}"));
         let has_status = |response: &Response, status| response.as_ref().is_ok_and(|answer| answer.status() == status);
-        let mut response =
-            authorization.into_iter().fold(request(), |it, value| it.header("authorization", value)).call();
+        let mut response = get(&address, path, authorization);
         if has_status(&response, StatusCode::UNAUTHORIZED) {
-            response = request().header("authorization", self.authorization()?).call();
+            response = get(&address, path, Some(self.authorization()?));
         }
         if has_status(&response, StatusCode::UNAUTHORIZED) || has_status(&response, StatusCode::FORBIDDEN) {
             return read(response).map_err(|problem| Failure::Fault(format!("{address} refuses to answer: {problem}")));
@@ -184,17 +182,17 @@ pub(super) fn operators_token(secret_file: Option<&Path>) -> Result<String, Fail
 
 /// Sends a GET request to an ops listener. On failure, returns the node's error message or the connection error.
 pub(crate) fn ask(address: &str, path: &str, token: &str) -> Result<Value, String> {
-    read(
-        agent(QUERY_TIMEOUT)
-            .get(format!("http://{address}{path}"))
-            .header("authorization", format!("Bearer {token}"))
-            .call(),
-    )
+    read(get(address, path, Some(format!("Bearer {token}"))))
+}
+
+fn get(address: &str, path: &str, authorization: Option<String>) -> Response {
+    let request = agent(QUERY_TIMEOUT).get(format!("http://{address}{path}"));
+    authorization.into_iter().fold(request, |request, value| request.header("authorization", value)).call()
 }
 
 /// Fetches the value of the unlabelled metric `name` from a node.
 pub(super) fn metric(address: &str, name: &str) -> Option<f64> {
-    let mut response = agent(QUERY_TIMEOUT).get(format!("http://{address}/metrics")).call().ok()?;
+    let mut response = get(address, "/metrics", None).ok()?;
     let page = response.body_mut().read_to_string().ok()?;
     page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
 }

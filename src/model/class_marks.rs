@@ -16,8 +16,11 @@ pub(super) fn add(saved: &mut Value) -> Option<String> {
     let text = saved["state"]["json"].as_str()?;
     let mut kinds = kinds(&saved["scriptNotes"])?;
     kinds.retain(|_, kind| matches!(kind.split(' ').next(), Some("instance" | "Map" | "Set")));
+    if kinds.is_empty() {
+        return None;
+    }
     let key = (1..=text.len()).map(|count| format!("{}class", "$".repeat(count))).find(|key| !text.contains(key))?;
-    let mut state: Value = serde_json::from_str(text).ok().filter(|_| !kinds.is_empty())?;
+    let mut state: Value = serde_json::from_str(text).ok()?;
     for (pointer, kind) in kinds {
         if let Some(Value::Object(fields)) = state.pointer_mut(&pointer) {
             fields.insert(key.clone(), class_of(kind).into());

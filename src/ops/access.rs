@@ -64,3 +64,15 @@ fn admit(state: &OpsState, request: &Request) -> Result<SeesNames, (StatusCode, 
     let is_open = OPEN.contains(&path) || path.starts_with("/page/") || (is_local && path == "/status");
     if checks_itself || is_open { Ok(SeesNames(false)) } else { Err((status, problem.to_owned())) }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_ends_must_be_on_loopback() {
+        let is_on_loopback = |from: &str, to: &str| OnLoopback::of(Caller(from.parse().unwrap()), to.parse().ok()).0;
+        assert!(is_on_loopback("127.0.0.1:1", "127.0.0.1") && is_on_loopback("[::ffff:127.0.0.1]:1", "::1"));
+        assert!(!is_on_loopback("10.0.0.2:1", "10.0.0.1") && !is_on_loopback("127.0.0.6:1", "10.0.0.1"));
+    }
+}

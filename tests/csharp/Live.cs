@@ -80,7 +80,6 @@ public static class Live
         for (var round = 0; round < rooms.Count; round++) Plays(rooms[round], round);
     }
 
-    /// <summary>The second argument is a token for "ada". A guest's token and its id follow.</summary>
     public static async Task AScriptGetsNamesInCamelCase()
     {
         Func<ClientOptions, Task<string>> names = async options =>
@@ -93,6 +92,7 @@ public static class Live
         Equal("map_name,team_name,target_id", await names(new ClientOptions { Naming = JsonNaming.SnakeCase }));
     }
 
+    /// <summary>The second argument is a token for "ada". A guest's token and its id follow.</summary>
     public static async Task APlayerLogsIn()
     {
         string address = Harness.Arguments[0], token = Harness.Arguments[1];

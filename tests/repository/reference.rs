@@ -175,8 +175,8 @@ fn runbook_link(kind: &str) -> (String, &'static str) {
 
 fn routes() -> String {
     let mut page = format!(
-        "All are on the ops listener. Errors have the form `{{\"error\": …}}`. From another machine, only the page's files, the probes, \
-         `/metrics` and `openapi.json` need no operators' token.\n\n## For operators\n{}\n{}",
+        "All are on the ops listener. Errors have the form `{{\"error\": …}}`. Only the page's files, the probes, \
+         `/metrics` and `openapi.json` need no operators' token, and on loopback `/status`.\n\n## For operators\n{}\n{}",
         table(["Route", "Response"], described("src/ops/route_names.rs", "ROUTES")),
         table(["Action", "Effect"], described("src/ops/route_names.rs", "ACTIONS")),
     );
