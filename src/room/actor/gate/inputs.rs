@@ -45,6 +45,7 @@ impl Inputs {
         }
     }
 
+    /// Call before their output leaves, or a gateway would repeat a request after a crash although it has its answer.
     pub(super) fn release(&mut self, position: u64) {
         self.released = self.released.max(position);
         while self.reports.pop_front_if(|(after, _)| *after <= position).is_some() {}
