@@ -19,6 +19,7 @@ enum Input {
     Read,
     Bad(Value),
     Spoil(Spot),
+    Kick(PlayerId),
 }
 
 /// The code that a state makes fail.
@@ -67,8 +68,9 @@ impl<const TICK_RATE: u32, const COPY_RATE: u32> Room for Match<TICK_RATE, COPY_
                 panic!("as told by {data}");
             }
             Input::Spoil(spot) => self.spoiled = Some(spot),
+            Input::Kick(ref id) => ctx.kick(id, "cheating"),
         }
-        if matches!(input, Input::Save | Input::SavedMove) {
+        if matches!(input, Input::Save | Input::SavedMove | Input::Kick(_)) {
             ctx.save();
         }
         Ok(())
@@ -131,6 +133,26 @@ async fn one_bad_input_of_each_player_undoes_nothing() {
     fails(&mut ada, "bad", 0).await;
     fails(&mut ben, "bad", 0).await;
     assert_eq!(ask(&mut ben, "read").await, 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn kick_that_a_panic_undoes_is_repeated_and_told() {
+    let (_cluster, [mut ada, mut ben]) = begun::<Match, 2>(1).await;
+    // The kick's save has to wait for the move's.
+    for (input, data) in [("savedMove", json!(null)), ("kick", json!(ben.id())), ("bad", json!(0))] {
+        ada.say(input, data).await;
+    }
+    assert_eq!(ben.hears("$left").await["reason"], "cheating");
+}
+
+#[tokio::test(start_paused = true)]
+async fn player_whose_kick_cannot_be_saved_for_a_panic_plays_on() {
+    let (_cluster, [mut ada, mut ben]) = begun::<Match, 2>(1).await;
+    for (input, data) in [("savedMove", json!(null)), ("kick", json!(ben.id())), ("spoil", json!("Serialize"))] {
+        ada.say(input, data).await;
+    }
+    sleep(SECOND).await;
+    assert_eq!(ask(&mut ben, "read").await, 4);
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,22 +3,42 @@
 use std::{collections::HashMap, sync::Arc};
 
 use crate::{
-    model::{Seat, SeatId, SeatState, TokenHash},
+    model::{PlayerId, RoomId, Seat, SeatId, SeatState, TokenHash},
     room::{
-        LastView, Player, Received, SessionToken, Way,
-        actor::{HookOf, RoomActor, guard_call},
+        Connection, LastView, Player, Received, SessionToken, Way,
+        actor::{Hook, HookOf, RoomActor, guard_call},
         endings::{self, Endings, PlayerEnding},
         output::packets::left_message,
     },
 };
 
 /// The endings of players whom one hook has kicked.
+///
+/// A panic can undo a kick until a snapshot has it or its output has left. So its seat stays until then.
 #[derive(Debug)]
 pub(in crate::room::actor) struct Kicks {
     pub(in crate::room::actor) endings: Endings,
+    /// The seats that are not freed yet.
+    pub(in crate::room::actor) seats: Vec<SeatId>,
+    untold: Untold,
     /// The count of requested removals when the state was taken. A later request may follow a change of the state.
     removal_count: usize,
     stored_tokens: StoredTokens,
+}
+
+/// Asks kicked players to return if their kick is dropped with its output. Their sessions are over, so nothing else would.
+#[derive(Debug)]
+struct Untold {
+    room_id: RoomId,
+    connections: Vec<Connection>,
+}
+
+impl Drop for Untold {
+    fn drop(&mut self) {
+        for connection in &self.connections {
+            connection.send(left_message(&self.room_id, "the room has restarted", true));
+        }
+    }
 }
 
 /// The registry's tokens of the room's seats; `None` until one is needed.
@@ -65,6 +85,7 @@ impl RoomActor {
         let core = Arc::clone(self.handle.core_arc());
         let Some(registry) = shared.adapter.internal().filter(|_| self.has_rolled_back()) else { return Vec::new() };
         // Those who have left, or were kicked, must not count.
+        self.free_kicked_seats();
         shared.seat_releases.flush().await;
         let mut seats = registry.seats(&core.room_id).await.unwrap_or_default();
         seats.retain(|seat| {
@@ -75,13 +96,42 @@ impl RoomActor {
         seats
     }
 
+    /// Kicks a player, and keeps its ending in case that it is away.
+    pub(in crate::room::actor) async fn kick_with_ending(&mut self, player_id: &PlayerId, reason: &str) {
+        let Some(player) = self.core().player(player_id) else { return };
+        self.take_ending(&player, reason).await;
+        player.send_outgoing(&left_message(&self.core().room_id, reason, false));
+        let Some(player) = self.unseat(player_id).await else { return };
+        match self.gate.kicks().last_mut() {
+            Some(kicks) => kicks.seats.push(player.seat_id()),
+            None => self.free(player.seat_id()),
+        }
+        self.call_hook(Hook::Leave(&player, reason)).await;
+    }
+
+    /// Call before a snapshot is written. After a crash, a seat that it lacks would pass for an undone join.
+    pub(in crate::room::actor) fn free_kicked_seats(&mut self) {
+        let seats: Vec<_> = self.gate.all_kicks().flat_map(|kicks| std::mem::take(&mut kicks.seats)).collect();
+        seats.into_iter().for_each(|seat_id| self.free(seat_id));
+    }
+
+    /// Call once the gate has released their output.
+    pub(in crate::room::actor) fn finish_kicks(&mut self, Kicks { endings, seats, mut untold, .. }: Kicks) {
+        untold.connections.clear();
+        seats.into_iter().for_each(|seat_id| self.free(seat_id));
+        endings.keep(&self.shared, self.core());
+    }
+
     /// Takes the ending of a player who is about to be kicked, and sends it the views that it lacks.
-    pub(in crate::room::actor) async fn take_ending(&mut self, player: &Player, reason: &str) {
+    async fn take_ending(&mut self, player: &Player, reason: &str) {
         let Some(_permit) = self.wait_for_permit_and_lease("view").await else { return };
         let removal_count = self.core().effects.removal_count();
         let mut kicks = self.gate.kicks().pop_if(|kicks| kicks.removal_count == removal_count).unwrap_or_else(|| {
-            Kicks { endings: Endings::new(self.core(), self.last_view(None)), removal_count, stored_tokens: None }
+            let untold = Untold { room_id: self.core().room_id.clone(), connections: Vec::new() };
+            let endings = Endings::new(self.core(), self.last_view(None));
+            Kicks { endings, seats: Vec::new(), untold, removal_count, stored_tokens: None }
         });
+        kicks.untold.connections.extend(player.connection());
         if let Some(token) = self.token_of(player, &mut kicks.stored_tokens).await {
             let ending = self.ending_of(player, token, reason);
             let state = &kicks.endings.state;

@@ -54,6 +54,7 @@ impl RoomActor {
         let present = self.core().player_on_seat(seat_id);
         if present.as_ref().is_some_and(|player| player.has_newer_connection_than(&entry.connection))
             || self.core().applicants.lock().contains_key(&seat_id)
+            || self.gate.holds_kick_of(seat_id)
             || !self.absent.returning.insert(seat_id)
         {
             let busy = "this session is being resumed by another connection: try again".to_owned();
@@ -106,6 +107,7 @@ impl RoomActor {
                 let data = if self.is_undone_join(&entry) { arrival.parsed_player_data() } else { Value::Null };
                 self.admit(PlayerJoin { player_id: grant.seat.player_id, data, entry }, Way::Token).await;
             }
+            (Ok(_), None) if self.gate.holds_kick_of(entry.seat_id) => _ = entry.reply.send(Err(seat_is_being_freed())),
             (Ok(_), None) => {
                 self.free(entry.seat_id);
                 let _ = entry.reply.send(Err(session_over()));

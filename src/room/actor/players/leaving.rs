@@ -5,7 +5,7 @@ use tokio::time::Instant;
 use crate::{
     model::{PlayerId, SeatId},
     room::{
-        ConnectionId, DisconnectCause,
+        ConnectionId, DisconnectCause, Player,
         actor::{Countdown, Hook, Leaver, RoomActor},
         output::packets::left_message,
     },
@@ -68,33 +68,20 @@ impl RoomActor {
         }
     }
 
-    /// Like [`kick`](Self::kick), and keeps the player's ending in case that it is away.
-    pub(in crate::room::actor) async fn kick_with_ending(&mut self, player_id: &PlayerId, reason: &str) {
-        if let Some(player) = self.core().player(player_id) {
-            self.take_ending(&player, reason).await;
-            self.kick(player_id, reason).await;
-        }
-    }
-
-    /// Removes a player and sends it the reason. Spectator connections with the same id are not affected.
-    pub(in crate::room::actor) async fn kick(&mut self, player_id: &PlayerId, reason: &str) {
-        if let Some(player) = self.core().player(player_id) {
-            player.send_outgoing(&left_message(&self.core().room_id, reason, false));
-            self.remove(player_id, reason).await;
-        }
-    }
-
-    /// Removes a player permanently. This is the only caller of `on_leave` while the room runs, so the hook runs once
-    /// per player.
+    /// Removes a player permanently.
     pub(in crate::room::actor) async fn remove(&mut self, player_id: &PlayerId, reason: &str) {
-        if !self.is_still_owner().await {
-            return;
-        }
-        let Some(player) = self.core().remove(player_id) else { return };
-        self.shared.sessions.remove(player_id, self.core());
-        self.absent.away.remove(&player.seat_id());
+        let Some(player) = self.unseat(player_id).await else { return };
         self.free(player.seat_id());
         self.call_hook(Hook::Leave(&player, reason)).await;
+    }
+
+    /// Takes a player out of the room. It returns each player once, so `on_leave` runs once.
+    pub(super) async fn unseat(&mut self, player_id: &PlayerId) -> Option<Player> {
+        self.is_still_owner().await.then_some(())?;
+        let player = self.core().remove(player_id)?;
+        self.shared.sessions.remove(player_id, self.core());
+        self.absent.away.remove(&player.seat_id());
+        Some(player)
     }
 
     /// Frees a seat. The room may end if no occupied seats remain.

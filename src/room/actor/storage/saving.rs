@@ -77,10 +77,16 @@ impl RoomActor {
                     }
                     steps.extend(next);
                 }
-                Step::Write(reason, unsaved) => self.write_in_background(reason, unsaved),
+                Step::Write(reason, unsaved) => {
+                    self.free_kicked_seats();
+                    self.write_in_background(reason, unsaved);
+                }
                 Step::Hold => self.gate.hold(),
                 Step::Release => self.release_batch(),
                 Step::Discard { error, with_last_hook } => {
+                    if error.is_fatal() {
+                        self.gate.drop_kicks();
+                    }
                     self.discard_batches(with_last_hook);
                     if error.is_fatal() {
                         self.check(Err(error)).await;
@@ -196,7 +202,7 @@ impl RoomActor {
         let has_kicks = !core.pending_endings.is_empty();
         let task = async move {
             if has_kicks {
-                // After a crash, a seat that the state lacks would pass for an undone join, and its player would be back.
+                // The seats must be free before the snapshot is stored.
                 shared.seat_releases.flush().await;
             }
             // Players wait for a requested save, so it does not queue behind other rooms' periodic saves.
@@ -219,6 +225,9 @@ impl RoomActor {
         let permit = self.wait_for_permit("save").await.ok_or(RoomError::Ended)?;
         let snapshot = self.take_snapshot(purpose);
         drop(permit);
+        if snapshot.is_ok() {
+            self.free_kicked_seats();
+        }
         if let (Purpose::Stop, Ok(snapshot)) = (purpose, &snapshot) {
             self.note_last_state(snapshot);
         }
