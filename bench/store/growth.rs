@@ -24,7 +24,7 @@ const SMALL_BYTES: [usize; 2] = [550, 5_500];
 pub trait Store {
     /// The log's path in a data directory.
     const LOG: &str;
-    /// The paths that are written in full for each Raft snapshot.
+    /// The paths that hold the records.
     const SNAPSHOT: &[&str];
 
     fn measured(&self) -> Process;
@@ -72,7 +72,7 @@ async fn disk<S: Store>(store: &S, name: &str, rows: &mut Rows) {
     ];
     rows.add(name, &measured);
     if !S::SNAPSHOT.is_empty() {
-        rows.add(name, &[("a Raft snapshot", process.disk_of(S::SNAPSHOT), "MB")]);
+        rows.add(name, &[("records at rest", process.disk_of(S::SNAPSHOT), "MB")]);
     }
 }
 

@@ -106,7 +106,7 @@ impl Nodes {
 
 impl Store for Nodes {
     const LOG: &str = "log";
-    const SNAPSHOT: &[&str] = &["checkpoint", "snapshots"];
+    const SNAPSHOT: &[&str] = &["checkpoint", "snapshots", "sled"];
 
     fn measured(&self) -> Process {
         process(&self.cluster.nodes[FOLLOWER])

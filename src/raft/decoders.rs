@@ -16,7 +16,6 @@ use super::{
         binding::NodeRecord,
         identity::Identity,
         snapshots::format::{SnapshotWriter, read_items},
-        state::clean_mark,
     },
 };
 use crate::codec::{self, Decoder};
@@ -34,7 +33,6 @@ pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("disk-snapshot", snapshot),
     ("disk-identity", |bytes| Identity::parse(bytes).ok()?.text().ok()),
     ("disk-binding", |bytes| serde_json::to_vec(&serde_json::from_slice::<NodeRecord>(bytes).ok()?).ok()),
-    ("disk-clean-mark", |bytes| clean_mark::encode(&clean_mark::parse(bytes)?).ok()),
 ];
 
 fn value<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {

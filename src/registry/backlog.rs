@@ -39,8 +39,6 @@ pub(super) struct Backlog {
     pub(super) end_service: Option<RoomId>,
     services: OrdMap<RoomId, CallsOfService>,
     by_claim: Index,
-    /// The calls that the last command has changed. The public `Change` cannot name them.
-    pub(super) changed: OrdSet<Arc<str>>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -175,7 +173,6 @@ impl Backlog {
         if let Some(claim) = record.claim {
             self.by_claim.insert((claim, Arc::clone(&id)));
         }
-        self.changed.insert(Arc::clone(&id));
         self.calls.insert(id, Arc::new(record));
     }
 
@@ -191,7 +188,6 @@ impl Backlog {
         if let Some(claim) = record.claim {
             self.by_claim.remove(&(claim, Arc::clone(id)));
         }
-        self.changed.insert(Arc::clone(id));
         Some(record)
     }
 

@@ -79,8 +79,6 @@ pub(super) struct Endings {
     rooms: OrdMap<Arc<str>, Space>,
     /// The deadlines of marks. Unlike the registry's other deadlines, they cause no command when they pass.
     marks: OrdSet<(u64, Arc<str>)>,
-    /// The keys that the last command has changed.
-    pub(super) changed: OrdSet<Arc<str>>,
 }
 
 /// The records that share a limit.
@@ -104,6 +102,11 @@ impl Space {
 }
 
 impl Registry {
+    #[cfg(feature = "raft")]
+    pub(crate) fn ending_bytes(&self) -> u64 {
+        self.endings.all.bytes
+    }
+
     pub(super) fn store_endings(&mut self, effects: &Effects, new: &NewEndings) -> Outcome {
         if self.format < Format::Tenth {
             return Err(Rejection::Invalid("this needs data format 10".to_owned()).into());
@@ -184,7 +187,6 @@ impl Registry {
         if of_room.bytes > 0 {
             self.endings.rooms.insert(room_id.into(), of_room);
         }
-        self.endings.changed.insert(Arc::clone(key));
     }
 
     pub(crate) fn ending(&self, room_id: &RoomId, name: &str, now_ms: u64) -> Option<Bytes> {

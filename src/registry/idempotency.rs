@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -45,8 +45,6 @@ pub(super) struct Keys {
     /// By the keys' hashes, which cannot be equal to the id of a service's call.
     pub(super) records: OrdMap<Arc<str>, KeyRecord>,
     pub(super) bytes: u64,
-    /// The keys that the last command has changed.
-    pub(super) changed: OrdSet<Arc<str>>,
 }
 
 impl Registry {
@@ -73,7 +71,6 @@ impl Registry {
             self.deadlines.insert((record.deadline_ms, Due::Key(Arc::clone(key))));
             self.keys.records.insert(Arc::clone(key), record);
         }
-        self.keys.changed.insert(Arc::clone(key));
     }
 
     pub(crate) fn key_entry(&self, key: &str) -> Option<KeyEntry> {

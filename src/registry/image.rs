@@ -105,17 +105,23 @@ struct StoredFailure(u32, String, u64, Vec<Epoch>);
 impl Registry {
     /// Iterates over all records, starting with the header. The order depends only on the registry's state.
     pub fn records(&self) -> impl Iterator<Item = Record> + '_ {
-        let servers = self.servers.values().map(|server| Self::server_record(server));
-        let rooms = self.rooms.values().map(|room| Self::room_record_image(room));
-        let seats = self
-            .rooms
-            .values()
-            .flat_map(|room| room.seats.values().map(|seat| seat_record(&room.registration.room_id, seat)));
-        let locks = self.locks.iter().map(|(key, lock)| lock_record(key, lock));
-        let proposers = self.proposers.iter().map(|(node, proposer)| proposer_record(*node, proposer));
-        let ids = self.backlog.calls.keys().chain(self.keys.records.keys()).chain(self.endings.records.keys());
-        let private = ids.filter_map(|id| self.private_record(id));
-        std::iter::once(self.header())
+        self.ranked_records().map(|(_, record)| record)
+    }
+
+    /// Gives each record a section and the number of its room, if any. They ascend by those, and then by their keys.
+    pub(crate) fn ranked_records(&self) -> impl Iterator<Item = ((u8, u64), Record)> + '_ {
+        let servers = self.servers.values().map(|server| ((1, 0), Self::server_record(server)));
+        let rooms = self.rooms.values().map(|room| ((2, room.number), Self::room_record_image(room)));
+        let seats = self.rooms.values().flat_map(|room| {
+            room.seats.values().map(|seat| ((3, room.number), seat_record(&room.registration.room_id, seat)))
+        });
+        let locks = self.locks.iter().map(|(key, lock)| ((4, 0), lock_record(key, lock)));
+        let proposers = self.proposers.iter().map(|(node, proposer)| ((5, 0), proposer_record(*node, proposer)));
+        let ids = (self.backlog.calls.keys().map(|id| (6, id)))
+            .chain(self.keys.records.keys().map(|id| (7, id)))
+            .chain(self.endings.records.keys().map(|id| (8, id)));
+        let private = ids.filter_map(|(section, id)| Some(((section, 0), self.private_record(id)?)));
+        std::iter::once(((0, 0), self.header()))
             .chain(servers)
             .chain(rooms)
             .chain(seats)
@@ -315,13 +321,8 @@ impl Registry {
 }
 
 impl Registry {
-    /// The ids of the private records that the last command has changed.
-    pub(crate) fn changed_private(&self) -> impl Iterator<Item = Arc<str>> {
-        self.backlog.changed.iter().chain(&self.keys.changed).chain(&self.endings.changed).cloned()
-    }
-
     /// Returns the record of a service's call, an idempotency key or an ending.
-    pub(crate) fn private_record(&self, id: &Arc<str>) -> Option<Record> {
+    fn private_record(&self, id: &Arc<str>) -> Option<Record> {
         let call = self.backlog.calls.get(id).cloned().map(PrivateImage::Call);
         let key = || self.keys.records.get(id).cloned().map(PrivateImage::Key);
         let ending = || self.endings.records.get(id).cloned().map(PrivateImage::Ending);

@@ -163,9 +163,6 @@ impl Registry {
     /// grants.
     pub fn apply(&mut self, command: &Command) -> Applied {
         self.last_index += 1;
-        self.backlog.changed.clear();
-        self.keys.changed.clear();
-        self.endings.changed.clear();
         self.now_ms = self.now_ms.max(command.time_ms);
         let mut effects = Effects::new(self.last_index, self.now_ms, self.format.steps_max());
         self.expire_due(&mut effects);

@@ -54,22 +54,18 @@ async fn caught_up(cluster: &Cluster, node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn missing_or_corrupt_store_is_rebuilt_from_the_log() {
+async fn member_whose_database_is_damaged_returns_by_itself() {
     let mut cluster = with_some_rooms().await;
-    for garble in [false, true] {
-        let victim = cluster.follower().await;
-        cluster.nodes[victim].kill();
-        let state = cluster.nodes[victim].data_dir.join("sled");
-        if garble {
-            for file in files(&state) {
-                fs::write(&file, noise(4096)).expect("a garbled file");
-            }
-        } else {
-            fs::remove_dir_all(&state).expect("the state folder is there to delete");
-        }
-        cluster.start().await;
-        caught_up(&cluster, &cluster.nodes[victim]).await;
+    let victim = cluster.follower().await;
+    let node = &mut cluster.nodes[victim];
+    until("a checkpoint", async || fs::metadata(node.data_dir.join("checkpoint"))).await;
+    node.kill();
+    for file in files(&node.data_dir.join("sled")) {
+        fs::write(&file, noise(4096)).expect("a garbled file");
     }
+    cluster.start().await;
+    caught_up(&cluster, &cluster.nodes[victim]).await;
+    assert!(cluster.nodes[victim].log().contains("takes the others' state"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -80,7 +80,7 @@ async fn packs_shrink_after_rooms_end() {
         if left.len() <= 2 && !left.iter().any(|pack| sealed.contains(pack)) { Ok(()) } else { Err(left) }
     })
     .await;
-    until_size(node, "sled", |bytes| bytes < 2 * MB).await;
+    until_size(node, "sled", |bytes| bytes < 4 * MB).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -181,7 +181,6 @@ async fn stop_while_waiting_for_peers_is_clean() {
         .await;
         assert_eq!(stop(node).await, Some(0));
         cluster.start().await;
-        assert!(!cluster.nodes[0].log().contains("sled is rebuilt"), "{}", cluster.nodes[0].log());
         for node in &mut cluster.nodes {
             assert_eq!(stop(node).await, Some(0));
         }

@@ -7,6 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use test_support::wait::until;
+
 pub(crate) const MB: u64 = 1024 * 1024;
 
 /// Copies a data directory as a crash would leave it.
@@ -54,6 +56,22 @@ pub(crate) fn snapshot_file(data_dir: &Path) -> PathBuf {
     if checkpoint.exists() { checkpoint } else { files(&data_dir.join("snapshots")).pop().expect("a Raft snapshot") }
 }
 
+/// Returns the directory of the database that the checkpoint names.
+pub(crate) fn database(data_dir: &Path) -> PathBuf {
+    let checkpoint = fs::read(data_dir.join("checkpoint")).expect("a checkpoint");
+    let names = checkpoint.array_windows().map(|name| format!("sled/{:016x}", u64::from_be_bytes(*name)));
+    names.map(|name| data_dir.join(name)).find(|path| path.exists()).expect("a database")
+}
+
+/// Keeps `stop` from making a checkpoint, so that the next start finds what a crash would leave.
+pub(crate) async fn without_last_checkpoint<T>(data_dir: &Path, stop: impl Future<Output = T>) -> T {
+    let obstacle = data_dir.join("checkpoint.tmp");
+    until("no checkpoint is under way", async || fs::create_dir(&obstacle)).await;
+    let stopped = stop.await;
+    fs::remove_dir(obstacle).expect("removed");
+    stopped
+}
+
 /// Flips a bit in the middle of the Raft snapshot, and returns its path. A second call undoes the first.
 pub(crate) fn damage_snapshot(data_dir: &Path) -> PathBuf {
     let file = snapshot_file(data_dir);
@@ -70,8 +88,8 @@ pub(crate) fn use_full_snapshot(data_dir: &Path, index: u64, bytes: &[u8]) {
 /// Gives a data directory without a checkpoint the layout of release 0.1.1: no packs, and a numbered database.
 pub(crate) fn use_layout_without_packs(data_dir: &Path) {
     fs::remove_dir_all(data_dir.join("packs")).expect("removed");
-    let database = entries(&data_dir.join("sled")).pop().expect("a database");
-    fs::rename(database, data_dir.join("sled/1")).expect("renamed");
+    fs::create_dir(data_dir.join("sled/1")).expect("made");
+    fs::write(data_dir.join("sled/1/db"), "records").expect("written");
 }
 
 fn entries(folder: &Path) -> Vec<PathBuf> {

@@ -12,8 +12,8 @@ pub(super) struct Sizes {
     /// The setting `log_bytes`.
     pub(super) setting: u64,
     pub(super) snapshot: u64,
-    /// Whether the snapshot is one of old data, which has a second copy of each room.
-    pub(super) is_snapshot_full: bool,
+    /// Whether the snapshot is stored as an older format needs it.
+    pub(super) is_snapshot_outdated: bool,
     pub(super) rooms: u64,
     pub(super) free: u64,
 }
@@ -22,7 +22,7 @@ impl Sizes {
     /// Whether a snapshot is due once the log has `grown` since the last one. Waiting for at least the snapshot's size
     /// keeps the cost of snapshots proportional to the write volume.
     pub(super) fn is_snapshot_due(self, grown: u64) -> bool {
-        grown > self.fit(self.setting.min(CHECKPOINT_EVERY)).max(self.snapshot) || self.is_snapshot_full
+        grown > self.fit(self.setting.min(CHECKPOINT_EVERY)).max(self.snapshot) || self.is_snapshot_outdated
     }
 
     /// Returns how much of the log's end is not purged.
@@ -42,12 +42,17 @@ impl Sizes {
     }
 }
 
+/// Whether a checkpoint is due to free the space of records. `before` is their size at the last one.
+pub(super) fn have_records_shrunk(before: u64, now: u64) -> bool {
+    before > 2 * now + MIB / 4
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     const LARGE: Sizes =
-        Sizes { setting: 128 * MIB, snapshot: 5 * MIB, is_snapshot_full: false, rooms: 995 * MIB, free: u64::MAX };
+        Sizes { setting: 128 * MIB, snapshot: 5 * MIB, is_snapshot_outdated: false, rooms: 995 * MIB, free: u64::MAX };
 
     fn due_after(sizes: Sizes) -> Option<u64> {
         (0..2000).find(|mebibytes| sizes.is_snapshot_due(mebibytes * MIB + 1))
@@ -61,8 +66,8 @@ mod tests {
     }
 
     #[test]
-    fn full_snapshot_is_replaced_at_once() {
-        assert_eq!(due_after(Sizes { is_snapshot_full: true, ..LARGE }), Some(0));
+    fn outdated_snapshot_is_replaced_at_once() {
+        assert_eq!(due_after(Sizes { is_snapshot_outdated: true, ..LARGE }), Some(0));
     }
 
     #[test]

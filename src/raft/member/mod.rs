@@ -4,6 +4,7 @@
 //! used from any thread.
 
 mod admission;
+mod damaged_state;
 mod duplicates;
 pub(in crate::raft) mod elections;
 mod log_limits;

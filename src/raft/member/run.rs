@@ -13,6 +13,7 @@ use tracing::{debug, error, info, warn};
 
 use super::{
     admission::{self, Admission},
+    damaged_state,
     duplicates::Duplicates,
     elections::Elections,
     parts::{Parts, RaftNodeError, Signals},
@@ -44,6 +45,7 @@ use crate::{
             binding::{Binding, RecordFile},
             file_check::FileCheck,
             rejection::Rejection,
+            state::restore::is_state_damaged,
         },
         timing::Timing,
         types::{Member, NodeNumber},
@@ -76,15 +78,19 @@ pub(in crate::raft) async fn run(
 }
 
 /// The parts created before Raft starts: the socket, and the record of which cluster this node belongs to.
-struct Bound {
-    record: Arc<RecordFile>,
-    endpoint: Endpoint,
-    own: Own,
-    address: std::net::SocketAddr,
+pub(super) struct Bound {
+    pub(super) record: Arc<RecordFile>,
+    pub(super) endpoint: Endpoint,
+    pub(super) own: Own,
+    pub(super) address: std::net::SocketAddr,
 }
 
 impl Bound {
-    fn new(config: &RaftConfig, node: NodeNumber, former: Option<&Rejection>) -> Result<Self, RaftNodeError> {
+    pub(super) fn new(
+        config: &RaftConfig,
+        node: NodeNumber,
+        former: Option<&Rejection>,
+    ) -> Result<Self, RaftNodeError> {
         let binding = |source| RaftNodeError::Binding { path: config.data_dir.clone(), source };
         let record = Arc::new(RecordFile::open(&config.data_dir, node).map_err(binding)?);
         if let Binding::Left { cluster_id } = record.binding() {
@@ -127,16 +133,20 @@ struct Running {
 
 impl Running {
     async fn start(config: &RaftConfig, timing: Timing, events: EventHub) -> Result<Self, RaftNodeError> {
-        let former = admission::prepare(&config.data_dir).await?;
-        let storage = Storage::open(&config.data_dir, events).await?;
+        let (former, storage) = match open(config, events.clone()).await {
+            Err(RaftNodeError::Storage(error)) if is_state_damaged(&error, &config.data_dir) => {
+                damaged_state::give_up_directory(config, error).await?;
+                open(config, events).await?
+            }
+            opened => opened?,
+        };
         storage.log().run_on(config.machine.clone());
         let bound = Bound::new(config, storage.identity().node_id, former.as_ref());
         let Bound { record, endpoint, own, address } = match bound {
             Ok(bound) => bound,
             Err(error) => {
-                // Close the store cleanly, or an error such as a busy port would force a rebuild at the next start.
                 if let Err(error) = storage.close().await {
-                    warn!(%error, "the data directory was not closed cleanly: the next start rebuilds the store");
+                    warn!(%error, "the data directory was not closed cleanly");
                 }
                 return Err(error);
             }
@@ -322,17 +332,22 @@ impl Running {
         self.parts.links.close();
         self.endpoint.close().await;
         if shutdown.is_err() {
-            warn!("consensus does not stop, perhaps because the disk hangs: the next start rebuilds the store");
+            warn!("consensus does not stop, perhaps because the disk hangs");
             return;
         }
         let Some(storage) = Arc::into_inner(self.storage) else {
-            warn!("the data directory is still in use: the next start rebuilds the store");
+            warn!("the data directory is still in use");
             return;
         };
         if let Err(error) = storage.close().await {
-            warn!(%error, "the data directory was not closed cleanly: the next start rebuilds the store");
+            warn!(%error, "the data directory was not closed cleanly");
         }
     }
+}
+
+async fn open(config: &RaftConfig, events: EventHub) -> Result<(Option<Rejection>, Storage), RaftNodeError> {
+    let former = admission::prepare(&config.data_dir).await?;
+    Ok((former, Storage::open(&config.data_dir, events).await?))
 }
 
 /// Returns once a task has panicked: a node must not continue without one of its tasks.

@@ -10,11 +10,17 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::{log_limits::Sizes, purge_marks::PurgeMarks};
-use crate::raft::{
-    peers::links::Links,
-    storage::{RaftHandle, log::LogStore, state::shared_registry::SharedRegistry},
-    types::LogId,
+use super::{
+    log_limits::{Sizes, have_records_shrunk},
+    purge_marks::PurgeMarks,
+};
+use crate::{
+    raft::{
+        peers::links::Links,
+        storage::{RaftHandle, log::LogStore, state::shared_registry::SharedRegistry},
+        types::LogId,
+    },
+    registry::Registry,
 };
 
 const CHECK_EVERY: Duration = Duration::from_millis(250);
@@ -49,11 +55,16 @@ impl SnapshotTrigger {
     async fn write_snapshots(&self) {
         let mut covered = 0;
         let mut made_at = Instant::now();
+        let mut records_then = self.record_bytes();
         loop {
             let written = self.log.bytes_written();
             let status = self.registry.snapshots.status();
             let is_wanted = status.is_damaged || status.postponed.is_some();
-            if !is_wanted && !self.is_due(written - covered, made_at.elapsed()) {
+            let records = self.record_bytes();
+            if !is_wanted
+                && !have_records_shrunk(records_then, records)
+                && !self.is_due(written - covered, made_at.elapsed())
+            {
                 sleep(CHECK_EVERY).await;
                 continue;
             }
@@ -62,6 +73,7 @@ impl SnapshotTrigger {
                 Ok(()) => {
                     covered = written;
                     made_at = began;
+                    records_then = records;
                 }
                 Err(_) if status.postponed.is_some() => {}
                 Err(error) => warn!(%error, "a Raft snapshot cannot be written now: the log grows until it can"),
@@ -69,6 +81,10 @@ impl SnapshotTrigger {
             // Attempts for the same cause must not keep the disk busy.
             sleep(if is_wanted { RETRY_AFTER + began.elapsed() * 4 } else { CHECK_EVERY }).await;
         }
+    }
+
+    fn record_bytes(&self) -> u64 {
+        self.registry.read(|registry| registry.record_bytes() + registry.ending_bytes())
     }
 
     fn is_due(&self, grown: u64, age: Duration) -> bool {
@@ -110,7 +126,7 @@ impl SnapshotTrigger {
         Sizes {
             setting: self.log_bytes,
             snapshot: file.bytes,
-            is_snapshot_full: file.has_room_bytes,
+            is_snapshot_outdated: file.is_outdated(self.registry.read(Registry::format)),
             rooms: self.registry.room_bytes(),
             free: self.registry.dir.free_bytes(),
         }

@@ -41,7 +41,7 @@ impl DiskSpace {
         space.saturating_sub(log_bytes).saturating_sub(FIXED_BYTES).max(space / 8) / 18 * 10
     }
 
-    /// Returns the quota at which this disk is about to fill. By then its node has shortened the log, deleted sled, and
+    /// Returns the quota at which this disk is about to fill. By then its node has shortened the log, rewritten sled, and
     /// compacted the packs to 1.05 times the rooms.
     pub(super) fn quota_bytes_max(&self, others: &[&Self]) -> u64 {
         (self.share(others).saturating_sub(FIXED_BYTES_MIN) / 13 * 10).max(self.quota_bytes(others))

@@ -220,7 +220,6 @@ mod tests {
             append(&storage, entries).await;
         }
         storage.close().await.expect("closed");
-        std::fs::remove_file(folder.join("sled.clean")).expect("removed");
         let record = RecordFile::open(folder, node).expect("opened");
         record.update(|_| Some(Binding::Member { cluster_id: ClusterId::random() })).expect("written");
         let both = BTreeSet::from([node, 9]);

@@ -152,7 +152,10 @@ impl Collected {
             SnapshotItem::Record(record) => self.records.push(record),
             SnapshotItem::RoomBytes { room_id, index, bytes } => self.note_room_bytes(room_id, index, &bytes),
             SnapshotItem::MissingRoom(room_id) => self.missing.push(room_id),
-            SnapshotItem::Meta(_) | SnapshotItem::End { .. } | SnapshotItem::RoomLocation { .. } => {}
+            SnapshotItem::Meta(_)
+            | SnapshotItem::End { .. }
+            | SnapshotItem::RoomLocation { .. }
+            | SnapshotItem::Database { .. } => {}
         }
     }
 

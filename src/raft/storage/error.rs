@@ -35,7 +35,8 @@ pub enum StorageError {
     #[error(
         "{path} is damaged ({detail}): acknowledged data may be lost, so this node does not start. Restore the data \
          directory from a copy of its latest state, not an older one; or, if other members of the cluster are up, \
-         move the data directory away and start again: the node joins as a new one"
+         move the data directory away and start again: the node joins as a new one. Without either, give \
+         `roomraft restore` a backup"
     )]
     Damaged {
         /// The file.
@@ -59,6 +60,15 @@ impl StorageError {
     /// Fails on platforms that do not support the Raft log.
     pub(in crate::raft) fn check_platform(path: &Path) -> Result<(), Self> {
         crate::platform::RAFT_UNSUPPORTED.map_or(Ok(()), |reason| Err(Self::io("use", path, &io::Error::other(reason))))
+    }
+
+    /// For a file that a start needs, and cannot read or verify.
+    pub(super) fn unreadable(path: &Path, error: &io::Error) -> Self {
+        let detail = error.to_string();
+        if error.kind() == io::ErrorKind::PermissionDenied || open_files::shortage(&detail).is_some() {
+            return Self::io("open", path, error);
+        }
+        Self::Damaged { path: path.to_owned(), detail }
     }
 
     pub(in crate::raft) fn io(action: &'static str, path: &Path, error: &io::Error) -> Self {

@@ -132,7 +132,10 @@ impl FileCheck {
         if self.had_binding {
             files.insert(dir.join(binding::FILE), Expected::Binding);
         }
-        files.extend(self.registry.snapshots.status().current.map(|file| (file.path, Expected::Present)));
+        if let Some(file) = self.registry.snapshots.status().current {
+            let of_database = file.database.iter().flat_map(|database| database.paths(&self.registry.dir));
+            files.extend(of_database.chain([file.path]).map(|path| (path, Expected::Present)));
+        }
         files.extend(self.log_files().into_iter().map(|path| (path, Expected::Open)));
         files
     }

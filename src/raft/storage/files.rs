@@ -45,20 +45,6 @@ pub(in crate::raft) fn remove_durably(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Syncs `folder` and every file and directory in it, except for the directories with the name `skipped`. Blocks on
-/// I/O.
-pub(in crate::raft) fn sync_tree(folder: &Path, skipped: &str) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        if !entry.file_type()?.is_dir() {
-            File::open(entry.path())?.sync_all()?;
-        } else if entry.file_name() != skipped {
-            sync_tree(&entry.path(), skipped)?;
-        }
-    }
-    sync_folder(folder)
-}
-
 /// Makes the file names in a directory durable. Blocks on I/O.
 pub(in crate::raft) fn sync_folder(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()

@@ -3,18 +3,18 @@
 //! ```text
 //! DATA/lock            locked while a process uses the directory
 //! DATA/identity.json   the node id, its cluster, how often it was started
-//! DATA/log/            the Raft log and the vote: the source of truth
-//! DATA/checkpoint      the newest Raft snapshot: with the packs, the source of truth for purged entries
+//! DATA/log/            the Raft log and the vote
+//! DATA/checkpoint      the newest Raft snapshot: it names a database, which holds all purged entries' effects
+//! DATA/sled/           the registry's records: that database, and a spare one
 //! DATA/packs/          the snapshots of rooms
 //! DATA/snapshots/      in old data, the newest Raft snapshot
-//! DATA/sled/           the state machine's store: rebuilt from snapshot and log if it may be damaged
-//! DATA/sled.clean      marker of a clean shutdown, removed at the next start: the store is complete
 //! DATA/rejected.json   why the cluster has rejected a node of this directory, if it has
 //! DATA/outdated-NODE/  the files of a node that was rejected as outdated
 //! ```
 
 pub(in crate::raft) mod binding;
 mod data_dir;
+mod database;
 pub(in crate::raft) mod disk;
 pub(in crate::raft) mod error;
 pub(in crate::raft) mod file_check;
@@ -31,22 +31,18 @@ use std::{
     fs::{File, TryLockError},
     io,
     path::Path,
+    time::Duration,
 };
 
 use parking_lot::Mutex;
-use tokio::task::JoinHandle;
+use tokio::{task::JoinHandle, time::timeout};
 
 use self::{
     error::StorageError,
     files::create_folder_durably,
     identity::Identity,
     log::LogStore,
-    state::{
-        StateMachine, pack_writer,
-        restore::{Restored, Verified},
-        shared_registry::SharedRegistry,
-        write_behind::WriteBehind,
-    },
+    state::{StateMachine, pack_writer, restore::Verified, shared_registry::SharedRegistry},
 };
 use super::types::TypeConfig;
 use crate::{
@@ -78,11 +74,14 @@ const OWN_FILES: [&str; 16] = [
     "rejected.tmp",
 ];
 
+/// How long a stop works on its checkpoint. Without that, the next start only replays more of the log.
+const LAST_CHECKPOINT_MAX: Duration = Duration::from_secs(8);
+
 /// A handle to an openraft instance that uses this module's state machine.
 pub type RaftHandle = openraft::Raft<TypeConfig, StateMachine>;
 
 /// A node's data directory. Dropping it without [`close`](Self::close) is like a crash: nothing that was acknowledged
-/// is lost, and the next start rebuilds the store.
+/// is lost.
 #[derive(Debug)]
 pub struct Storage {
     /// The lock file, which keeps other processes out of the data directory until dropped.
@@ -90,8 +89,7 @@ pub struct Storage {
     identity: Mutex<Identity>,
     log: LogStore,
     registry: SharedRegistry,
-    write_behind: WriteBehind,
-    writers: [JoinHandle<()>; 2],
+    pack_writer: JoinHandle<()>,
 }
 
 impl Storage {
@@ -139,17 +137,16 @@ impl Storage {
             identity.save(data_dir).map(|()| (log, identity))
         };
         let (log, identity) = match open_log() {
-            Err(StorageError::DiskFull { .. }) if verified.is_intact() => {
+            Err(StorageError::DiskFull { .. }) => {
                 verified.free_space()?;
                 open_log()?
             }
             opened => opened?,
         };
-        let Restored { snapshots, state, store } = verified.restore(log.last_purged())?;
+        let (snapshots, state) = verified.restore(log.last_purged())?;
         let registry = SharedRegistry::new(state, snapshots, events, log.last());
-        let write_behind = WriteBehind::new(registry.clone(), store);
-        let writers = [spawn(write_behind.clone().run()), spawn(pack_writer::run(registry.clone()))];
-        Ok(Self { _lock: lock, identity: Mutex::new(identity), log, registry, write_behind, writers })
+        let pack_writer = spawn(pack_writer::run(registry.clone()));
+        Ok(Self { _lock: lock, identity: Mutex::new(identity), log, registry, pack_writer })
     }
 
     /// Returns the node's identity.
@@ -214,12 +211,21 @@ impl Storage {
         self.registry.dir.failed().await
     }
 
-    /// Closes the directory cleanly, so that the next start need not rebuild the store. Call it after `Raft::shutdown`.
+    /// Makes a checkpoint, so that the next start replays no log, and closes the directory.
+    /// Call it after `Raft::shutdown`.
     ///
     /// # Errors
     /// Disk errors. The directory can still be opened again.
     pub async fn close(self) -> Result<(), StorageError> {
         let data_dir = self.data_dir().to_owned();
+        let status = self.registry.snapshots.status();
+        let covered = status.current.and_then(|file| file.meta.last_log_id);
+        if self.failure().is_none()
+            && (status.is_damaged || covered < self.registry.last_applied())
+            && let Ok(Err(error)) = timeout(LAST_CHECKPOINT_MAX, self.registry.save(self.registry.state())).await
+        {
+            tracing::info!(%error, "no last checkpoint was made: the next start replays the log");
+        }
         self.stop_writers();
         let closed = threads::blocking(move || self.close_blocking()).await;
         closed.unwrap_or_else(|error| Err(StorageError::io("close", &data_dir, &io::Error::other(error))))
@@ -233,12 +239,11 @@ impl Storage {
             identity.log_started = true;
             identity.save(self.data_dir())?;
         }
-        self.log.close().map_err(io)?;
-        self.write_behind.close().map_err(io)
+        self.log.close().map_err(io)
     }
 
     fn stop_writers(&self) {
-        self.writers.iter().for_each(JoinHandle::abort);
+        self.pack_writer.abort();
         self.registry.dir.close();
     }
 }

@@ -1,6 +1,7 @@
 //! Three adapters of one backend. The first can stall and restart.
 
 use std::{future::poll_fn, net::SocketAddr, pin::pin, sync::Arc, task::Poll, time::Duration};
+use test_support::wait::until;
 
 use futures_util::future::try_join_all;
 use nix::sys::signal::Signal;
@@ -94,10 +95,14 @@ impl Setup {
 
     /// Replaces the first adapter by one that is not connected. After a crash, a Raft node replays its log.
     pub async fn restart(&mut self, has_crashed: bool) -> Adapter {
+        // A directory in its place keeps the stop from making a checkpoint.
+        let obstacle = match &self.store {
+            Store::Raft { folder, .. } if has_crashed => Some(folder.path().join("n0/checkpoint.tmp")),
+            _ => None,
+        };
+        until("an obstacle", async || obstacle.iter().try_for_each(std::fs::create_dir)).await;
         self.adapters[0].disconnect().await.unwrap();
-        if has_crashed && let Store::Raft { folder, .. } = &self.store {
-            std::fs::remove_file(folder.path().join("n0/sled.clean")).unwrap();
-        }
+        obstacle.iter().try_for_each(std::fs::remove_dir).unwrap();
         self.adapters[0] = self.store.adapter(0);
         Arc::clone(&self.adapters[0])
     }

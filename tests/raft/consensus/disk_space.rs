@@ -67,6 +67,30 @@ async fn log_and_packs_stay_bounded_over_frequent_restarts() {
 }
 
 #[tokio::test]
+async fn node_frees_the_space_of_records_by_itself() {
+    do_everything_here();
+    let mut cluster = RoomCluster::new(1, Format::NEWEST, |_| {}).await;
+    let lock = |number| Operation::AcquireLock { key: format!("{number:0100}"), ttl_ms: 1000 };
+    for round in 0..20 {
+        cluster.apply(|_| (round * 1000..(round + 1) * 1000).map(lock).collect()).await;
+    }
+    cluster.restart(0, |_| {}).await;
+    let sled = cluster.data_dir(0).join("sled");
+    assert!(size(&sled) > 8 * MB, "{} bytes", size(&sled));
+    let release = |key: &String| {
+        let token = cluster.nodes[0].registry().read(|registry| registry.lock(key).expect("held").token);
+        Operation::ReleaseLock { key: key.clone(), token }
+    };
+    let releases: Vec<_> = (0..20_000).map(|number| release(&format!("{number:0100}"))).collect();
+    for chunk in releases.chunks(1000) {
+        cluster.apply(|_| chunk.to_vec()).await;
+    }
+    idle().await;
+    assert!(size(&sled) < 5 * MB, "{} bytes", size(&sled));
+    cluster.stop().await;
+}
+
+#[tokio::test]
 async fn idle_node_removes_an_ended_room_from_its_packs() {
     do_everything_here();
     let mut cluster = RoomCluster::new(1, Format::NEWEST, |_| {}).await;

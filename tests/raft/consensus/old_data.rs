@@ -15,7 +15,7 @@ use test_support::wait::until;
 
 use super::{
     cluster::{Place, eventually, places, stop_all},
-    room_cluster::{RoomCluster, forget_clean_stop},
+    room_cluster::RoomCluster,
 };
 use crate::{
     files::{files, use_full_snapshot},
@@ -63,7 +63,7 @@ async fn checkpoint_replaces_a_full_snapshot() {
     let full = read_all(OutgoingSnapshot::new(registry, registry.state()).await.unwrap()).await;
     cluster.restart(0, |data_dir| use_full_snapshot(data_dir, index, &full)).await;
     eventually("the full snapshot is deleted", || files(&cluster.data_dir(0).join("snapshots")).is_empty()).await;
-    cluster.restart(0, forget_clean_stop).await;
+    cluster.crash(0).await;
     cluster.assert_saved(0).await;
     cluster.stop().await;
 }

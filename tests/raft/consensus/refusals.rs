@@ -96,17 +96,14 @@ async fn cluster_ignores_random_udp_packets() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bind_failure_reports_the_port_and_keeps_the_clean_shutdown_marker() {
+async fn bind_failure_reports_the_port_and_leaves_the_directory_usable() {
     let place = Place::new("s1", free_address(), &[]);
     place.joined().await.stop().await;
-    let mark = place.config.data_dir.join("sled.clean");
-    assert!(mark.exists(), "it was stopped in order");
     let taken = UdpSocket::bind(place.config.listen).expect("free");
     let started =
         roomraft::internals::RaftNode::start(place.config.clone(), roomraft::adapter::EventHub::default()).await;
     let error = started.expect_err("the port is taken").to_string();
     assert!(error.contains(&place.config.listen.to_string()), "{error}");
-    assert!(mark.exists(), "the store is still known to be whole");
     drop(taken);
     place.joined().await.stop().await;
 }

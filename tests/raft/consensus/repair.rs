@@ -1,6 +1,6 @@
 //! Damaged rooms are repaired from other nodes, or else reported.
 
-use std::{fs, io, time::Duration};
+use std::{fs, io, path::Path, time::Duration};
 
 use roomraft::{
     internals::{OutgoingSnapshot, RaftNode, check_backup, do_everything_here},
@@ -8,12 +8,15 @@ use roomraft::{
 };
 use test_support::ports::free_address;
 
+use roomraft::adapter::EventHub;
+
+use super::cluster::stop_all;
 use super::{
     cluster::{Place, eventually, until},
-    room_cluster::{ROOMS, RoomCluster, forget_clean_stop},
+    room_cluster::{ROOMS, RoomCluster},
 };
 use crate::{
-    files::{damage_snapshot, snapshot_file},
+    files::{damage_snapshot, database, files, flip_bit, snapshot_file},
     rooms::{damage_room, is_in_packs, room_id},
     time::{DAY, idle, idle_after},
 };
@@ -44,7 +47,7 @@ async fn load_repairs_a_room_durably_from_the_only_intact_copy() {
     assert_eq!(cluster.nodes[0].registry().repaired_rooms(), 1);
 
     eventually("a new checkpoint", || fs::read(&checkpoint).expect("read") != before).await;
-    cluster.restart(0, forget_clean_stop).await;
+    cluster.crash(0).await;
     cluster.assert_saved(0).await;
     assert_eq!(cluster.nodes[0].registry().repaired_rooms(), 0);
     cluster.stop().await;
@@ -123,14 +126,44 @@ async fn single_node_reports_missing_packs_at_its_start() {
     cluster.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_without_its_checkpoint_takes_the_state_of_the_others() {
+    let mut cluster = cluster(3).await;
+    let former = cluster.nodes[2].proposer().node;
+    cluster.restart(2, |dir| fs::remove_file(dir.join("checkpoint")).expect("removed")).await;
+    let index = cluster.apply(|rooms| vec![rooms.save(0, 10)]).await;
+    assert!(cluster.nodes[2].status().last_applied >= index && cluster.nodes[2].proposer().node != former);
+    cluster.assert_saved(2).await;
+    assert!(cluster.data_dir(2).join(format!("outdated-{former:016x}/log")).exists());
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_node_that_no_member_answers_names_the_file_and_keeps_its_directory() {
+    for count in [1, 2] {
+        let mut cluster = cluster(count).await;
+        stop_all(std::mem::take(&mut cluster.nodes)).await;
+        let file = database(cluster.data_dir(0)).join("db");
+        flip_bit(&file, 100);
+        let before = files(cluster.data_dir(0));
+        let refused = RaftNode::start(cluster.places[0].config.clone(), EventHub::default()).await;
+        let refusal = refused.expect_err("it is damaged").to_string();
+        assert!(refusal.starts_with(&format!("{} is damaged", file.display())), "{refusal}");
+        assert_eq!(files(cluster.data_dir(0)), before);
+    }
+}
+
 #[tokio::test]
 async fn scrub_finds_damage_that_nobody_reads() {
     do_everything_here();
     let mut cluster = cluster(1).await;
-    damage_snapshot(cluster.data_dir(0));
-    idle_after(Duration::from_mins(1)).await;
-    // This start would be refused if the checkpoint had not been replaced.
-    cluster.restart(0, forget_clean_stop).await;
+    let damages: [fn(&Path); 2] = [|dir| _ = damage_snapshot(dir), |dir| flip_bit(&database(dir).join("db"), 100)];
+    for damage in damages {
+        damage(cluster.data_dir(0));
+        idle_after(Duration::from_mins(1)).await;
+        // This start would be refused if the checkpoint had not been replaced.
+        cluster.crash(0).await;
+    }
 
     for (room, after, report) in [(2, Duration::from_mins(1), "arena-2"), (3, Duration::from_hours(6), "1 more")] {
         damage_room(cluster.data_dir(0), room);

@@ -10,7 +10,10 @@ use roomraft::{
 };
 
 use super::cluster::{Place, places, snapshot_and_purge, start_all, stop_all, until, write_batch};
-use crate::rooms::{Rooms, batch};
+use crate::{
+    files::without_last_checkpoint,
+    rooms::{Rooms, batch},
+};
 
 pub(crate) const ROOMS: usize = 8;
 
@@ -54,6 +57,13 @@ impl RoomCluster {
         self.nodes.insert(at, self.places[at].joined().await);
     }
 
+    /// Starts a node again from what a crash would leave.
+    pub(crate) async fn crash(&mut self, at: usize) {
+        let node = self.nodes.remove(at);
+        without_last_checkpoint(self.data_dir(at), node.stop()).await;
+        self.nodes.insert(at, self.places[at].joined().await);
+    }
+
     pub(crate) fn data_dir(&self, at: usize) -> &Path {
         &self.places[at].config.data_dir
     }
@@ -71,11 +81,6 @@ impl RoomCluster {
     pub(crate) async fn stop(self) {
         stop_all(self.nodes).await;
     }
-}
-
-/// Makes the next start use the Raft snapshot and the log, as after a crash.
-pub(crate) fn forget_clean_stop(data_dir: &Path) {
-    std::fs::remove_file(data_dir.join("sled.clean")).expect("removed");
 }
 
 /// Gives the operations ids, so that a write that is repeated after a timeout changes nothing.

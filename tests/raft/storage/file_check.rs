@@ -12,6 +12,7 @@ use roomraft::{
 };
 
 use super::helpers::{RAISED_AT, append, log_id, open, run, save_snapshot};
+use crate::files::database;
 
 fn log_file(dir: &Path) -> PathBuf {
     let mut files = fs::read_dir(dir.join("log")).expect("a log").flatten().map(|file| file.path());
@@ -33,11 +34,12 @@ fn change_a_room(path: &Path) -> io::Result<()> {
 #[tokio::test]
 async fn lost_or_changed_files_are_named() {
     type Harm = fn(&Path) -> io::Result<()>;
-    let cases: [(Harm, &str); 12] = [
+    let cases: [(Harm, &str); 13] = [
         (|dir| fs::remove_dir_all(dir), "data is gone"),
         (|dir| fs::remove_file(dir.join("lock")), "lock is gone"),
         (|dir| fs::remove_file(dir.join("identity.json")), "identity.json is gone"),
         (|dir| fs::remove_file(dir.join("checkpoint")), "checkpoint is gone"),
+        (|dir| fs::remove_file(database(dir).join("db")), "db is gone"),
         (|dir| fs::remove_dir_all(dir.join("packs")), "packs is gone"),
         (|dir| fs::remove_file(log_file(dir)), ".wal is gone"),
         (|dir| fs::write(dir.join("identity.json"), "{"), "identity.json is unusable"),

@@ -1,4 +1,4 @@
-//! A restart restores the state machine byte for byte, even if its store is missing or corrupt.
+//! A restart restores the state machine byte for byte, or is refused and deletes nothing.
 
 use std::{fs, path::Path};
 
@@ -14,7 +14,8 @@ use super::helpers::{
     RAISED_AT, append, check_rooms, image, install, log_id, open, outgoing, read_all, run, save_snapshot, start,
 };
 use crate::files::{
-    copy, damage_snapshot, files, flip_bit, snapshot_file, use_full_snapshot, use_layout_without_packs,
+    copy, damage_snapshot, database, files, find, flip_bit, snapshot_file, use_full_snapshot, use_layout_without_packs,
+    without_last_checkpoint,
 };
 
 /// Log indexes for Raft snapshots: in an old format, just before the format is raised, and after that.
@@ -25,7 +26,7 @@ async fn assert_holds(storage: &Storage, expected: &[Record]) {
     assert_eq!(check_rooms(storage).await.pop(), None);
 }
 
-/// A cleanly closed data directory with a Raft snapshot, later entries, and a purged log. Before the format is raised,
+/// A crashed node's data directory with a Raft snapshot, later entries, and a purged log. Before the format is raised,
 /// the snapshot is a full one, as in old data.
 struct Stopped {
     folder: TempDir,
@@ -43,7 +44,7 @@ impl Stopped {
         storage.log().purge(log_id(snapshot - 5)).await.expect("purged");
         run(&storage, snapshot + 1, last).await;
         let image = image(&storage);
-        storage.close().await.expect("closed");
+        without_last_checkpoint(folder.path(), storage.close()).await.expect("closed");
         if snapshot < RAISED_AT {
             use_full_snapshot(folder.path(), snapshot, &full);
         }
@@ -52,10 +53,6 @@ impl Stopped {
 
     fn path(&self) -> &Path {
         self.folder.path()
-    }
-
-    fn forget_clean_stop(&self) {
-        fs::remove_file(self.path().join("sled.clean")).expect("removed");
     }
 
     async fn assert_comes_back(&self, applied_at_open: u64) {
@@ -81,31 +78,42 @@ impl Stopped {
 }
 
 #[tokio::test]
-async fn store_is_reused_after_a_clean_shutdown() {
+async fn start_replays_the_log_after_a_crash_and_nothing_after_a_stop() {
     for snapshot in SNAPSHOTS {
         let stopped = Stopped::new(snapshot).await;
-        stopped.assert_comes_back(stopped.last).await;
+        stopped.assert_comes_back(snapshot).await;
         stopped.assert_comes_back(stopped.last).await;
     }
 }
 
 #[tokio::test]
-async fn store_is_rebuilt_if_missing_or_not_closed_cleanly() {
-    for snapshot in SNAPSHOTS {
-        let stopped = Stopped::new(snapshot).await;
-        stopped.forget_clean_stop();
-        stopped.assert_comes_back(snapshot).await;
-        fs::remove_dir_all(stopped.path().join("sled")).expect("removed");
-        stopped.assert_comes_back(snapshot).await;
-        fs::write(stopped.path().join("sled.clean"), b"not what it should be").expect("written");
-        stopped.assert_comes_back(snapshot).await;
-    }
+async fn records_are_in_sled_alone() {
+    let stopped = Stopped::new(RAISED_AT + 20).await;
+    stopped.assert_comes_back(RAISED_AT + 20).await;
+    let storage = open(stopped.path()).await.expect("opened");
+    storage.log().purge(log_id(stopped.last)).await.expect("purged");
+    storage.close().await.expect("closed");
+    assert_eq!(find(&stopped.path().join("packs"), "lock-1"), []);
+    assert!(!fs::read(stopped.path().join("checkpoint")).expect("read").windows(6).any(|text| text == b"lock-1"));
+    let sealed = database(stopped.path());
+    assert_ne!(find(&sealed, "lock-1"), []);
+    fs::remove_dir_all(stopped.path().join("sled")).expect("removed");
+    stopped.assert_refused(&sealed).await;
+}
+
+#[tokio::test]
+async fn records_move_to_sled_with_the_format() {
+    let stopped = Stopped::new(20).await;
+    stopped.assert_comes_back(20).await;
+    assert!(files(&stopped.path().join("sled")).is_empty(), "0.2.0 would not find them there");
+    let raised = Stopped::new(RAISED_AT - 2).await;
+    raised.assert_comes_back(RAISED_AT - 2).await;
+    assert_ne!(find(&database(raised.path()), "lock-1"), []);
 }
 
 #[tokio::test]
 async fn unfinished_snapshots_are_deleted_before_any_write() {
     let stopped = Stopped::new(20).await;
-    stopped.forget_clean_stop();
     let unfinished = ["snapshots/half.tmp", "checkpoint.tmp"].map(|name| stopped.path().join(name));
     for file in &unfinished {
         fs::write(file, b"half").expect("written");
@@ -120,36 +128,50 @@ async fn unfinished_snapshots_are_deleted_before_any_write() {
 }
 
 #[tokio::test]
-async fn corrupt_store_is_rebuilt() {
-    let Stopped { folder, image: expected, .. } = Stopped::new(RAISED_AT).await;
-    let mut rebuilt = 0;
-    for file in files(&folder.path().join("sled")) {
-        let bytes = fs::read(&file).expect("read");
-        for part in 0..6 {
-            let scratch = tempfile::tempdir().expect("a folder");
-            copy(folder.path(), scratch.path());
-            let target = scratch.path().join(file.strip_prefix(folder.path()).expect("below"));
-            let mut garbled = bytes.clone();
-            let (from, to) = (bytes.len() * part / 6, bytes.len() * (part + 1) / 6);
-            for byte in &mut garbled[from..to] {
-                *byte = byte.wrapping_add(0x55);
-            }
-            fs::write(&target, &garbled).expect("written");
-            let storage = open(scratch.path()).await.expect("a garbled store is no error");
-            rebuilt += usize::from(storage.registry().last_applied() == Some(log_id(RAISED_AT)));
-            start(&storage).await;
-            assert_eq!(image(&storage), expected, "{} part {part}", file.display());
-            assert_eq!(check_rooms(&storage).await.pop(), None);
+async fn any_damaged_or_missing_file_of_the_database_is_named() {
+    let stopped = Stopped::new(RAISED_AT).await;
+    let stored = files(&database(stopped.path()));
+    assert!(stored.len() >= 2, "{stored:?}");
+    for file in stored {
+        let intact = fs::read(&file).expect("read");
+        for offset in [0, intact.len() / 2, intact.len() - 1] {
+            flip_bit(&file, offset as u64);
+            stopped.assert_refused(&file).await;
+            fs::write(&file, &intact[..offset]).expect("written");
+            stopped.assert_refused(&file).await;
+            fs::write(&file, &intact).expect("written");
         }
+        fs::remove_file(&file).expect("removed");
+        stopped.assert_refused(&file).await;
+        fs::write(&file, intact).expect("written");
     }
-    assert!(rebuilt > 0, "the damage was never noticed");
+    stopped.assert_comes_back(RAISED_AT).await;
+}
+
+#[tokio::test]
+async fn next_checkpoint_survives_damage_to_either_database_or_both() {
+    for (damages_current, damages_spare) in [(true, false), (false, true), (true, true)] {
+        let stopped = Stopped::new(RAISED_AT).await;
+        let storage = open(stopped.path()).await.expect("opened");
+        let current = database(stopped.path());
+        for file in files(&stopped.path().join("sled")).into_iter().filter(|file| file.ends_with("db")) {
+            if if file.starts_with(&current) { damages_current } else { damages_spare } {
+                flip_bit(&file, 100);
+            }
+        }
+        start(&storage).await;
+        // The second one would update the database that was current.
+        save_snapshot(&storage).await;
+        save_snapshot(&storage).await;
+        storage.close().await.expect("closed");
+        stopped.assert_comes_back(stopped.last).await;
+    }
 }
 
 #[tokio::test]
 async fn start_without_an_intact_snapshot_is_refused_and_deletes_nothing() {
     for snapshot in SNAPSHOTS {
         let stopped = Stopped::new(snapshot).await;
-        stopped.forget_clean_stop();
         let file = snapshot_file(stopped.path());
         let intact = fs::read(&file).expect("read");
         stopped.assert_refused(&damage_snapshot(stopped.path())).await;
@@ -176,20 +198,6 @@ async fn migration_deletes_the_old_store_only_if_the_snapshot_is_intact() {
     damage_snapshot(stopped.path());
     stopped.assert_comes_back(20).await;
     assert!(!stopped.path().join("sled/1").exists());
-}
-
-#[tokio::test]
-async fn damaged_or_missing_snapshot_is_replaced_after_a_clean_shutdown() {
-    for (snapshot, is_missing) in SNAPSHOTS.into_iter().flat_map(|index| [(index, false), (index, true)]) {
-        let stopped = Stopped::new(snapshot).await;
-        let file = damage_snapshot(stopped.path());
-        if is_missing {
-            fs::remove_file(file).expect("removed");
-        }
-        stopped.assert_comes_back(stopped.last).await;
-        stopped.forget_clean_stop();
-        stopped.assert_comes_back(stopped.last).await;
-    }
 }
 
 #[tokio::test]
@@ -264,12 +272,9 @@ async fn installed_snapshot_replaces_state_durably() {
         let expected = image(&source);
         assert_eq!(image(&target), expected);
 
-        // The state survives both a clean shutdown and a crash.
-        target.close().await.expect("closed");
-        for crashed in [false, true] {
-            if crashed {
-                fs::remove_file(follower.path().join("sled.clean")).expect("removed");
-            }
+        // The state survives a crash, and then a stop.
+        without_last_checkpoint(follower.path(), target.close()).await.expect("closed");
+        for _ in 0..2 {
             let target = open(follower.path()).await.expect("opened");
             start(&target).await;
             assert_holds(&target, &expected).await;
@@ -287,8 +292,7 @@ async fn entries_applied_during_a_snapshot_build_are_not_in_the_snapshot() {
         let (expected, view) = (image(&storage), storage.registry().state());
         run(&storage, snapshot + 1, snapshot + 60).await;
         storage.registry().save(view).await.expect("written");
-        storage.close().await.expect("closed");
-        fs::remove_file(folder.path().join("sled.clean")).expect("removed");
+        without_last_checkpoint(folder.path(), storage.close()).await.expect("closed");
         assert_holds(&open(folder.path()).await.expect("opened"), &expected).await;
     }
 }

@@ -19,14 +19,13 @@ async fn sled_frees_the_space_of_ended_rooms() {
     let metadata = Metadata::from_iter([("notes", "x".repeat(5_800))]);
     let mut stored = StoredRooms::new(Format::NEWEST, 6_000, metadata).await;
     stored.apply(|rooms| vec![rooms.save(5_999, 100)]).await;
-    idle().await;
+    stored.checkpoint().await;
     assert!(stored.size("sled") > 33 * MB, "{} bytes", stored.size("sled"));
 
     // Keep the last rooms, so that sled cannot simply truncate its file.
     stored.apply(|rooms| (0..5_990).map(|room| rooms.end(room)).collect()).await;
-    idle().await;
-    assert!(stored.size("sled") < 2 * MB, "{} bytes", stored.size("sled"));
     stored.checkpoint().await;
+    assert!(stored.size("sled") < 2 * MB, "{} bytes", stored.size("sled"));
     stored.restarted(|_| {}).await.assert_saved().await;
 }
 

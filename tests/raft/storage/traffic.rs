@@ -18,7 +18,8 @@ async fn checkpoint_writes_only_changed_rooms_and_records() {
     let before = traffic();
     stored.checkpoint().await;
     let bytes = traffic() - before;
-    assert!((1..200_000).contains(&bytes), "{bytes} bytes");
+    // All rooms have 5 MB. Each pass over a small database takes 0.5 MB.
+    assert!((1..2_000_000).contains(&bytes), "{bytes} bytes");
 }
 
 #[tokio::test]
@@ -33,7 +34,7 @@ async fn start_reads_no_room_even_after_a_crash() {
         };
         idle().await;
         let bytes = traffic() - before;
-        assert!(bytes < 600_000, "{bytes} bytes, after a crash: {crashes}");
+        assert!(bytes < stored.rooms.bytes() / 10, "{bytes} bytes, after a crash: {crashes}");
         stored.assert_saved().await;
         assert!(traffic() - before > stored.rooms.bytes(), "reads of rooms are counted");
     }

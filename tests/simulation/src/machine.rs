@@ -87,7 +87,7 @@ impl Machine {
     /// Copies the disk contents left by a crash to `folder`. If `power` is set, simulates a power cut, which may lose
     /// any unsynced part of the log, and whatever was written to the packs since the checkpoint.
     pub(crate) fn crash(&self, power: bool, folder: &Path) -> io::Result<()> {
-        copy(&self.folder, folder, &["lock", "sled", "sled.clean"])?;
+        copy(&self.folder, folder, &["lock"])?;
         if !power {
             return Ok(());
         }

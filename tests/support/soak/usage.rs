@@ -76,7 +76,7 @@ impl Resource {
         match self {
             // The caches of the log and the store fill slowly.
             Self::Memory => 40,
-            // sled wastes up to 32 MB before it is rewritten, and the two open packs 8 MB each.
+            // The two databases grow with the checkpoints, and the two open packs take 8 MB each.
             Self::Disk => 48,
             Self::Descriptors | Self::Tasks | Self::RedisKeys | Self::RedisMembers => 4,
             Self::Log => u64::MAX,

@@ -1,7 +1,7 @@
 //! Room snapshots on disk, each stored once in an append-only file: a *pack*.
 //!
 //! A pack is a sequence of the frames that full Raft snapshots use for rooms. It has no index and is never scanned: the
-//! checkpoint and sled hold the locations, and the registry holds the checksums. Whatever the checkpoint does not refer
+//! checkpoint holds the locations, and the registry holds the checksums. Whatever the checkpoint does not refer
 //! to is also in the log, so a crash may lose it.
 
 mod compaction;
@@ -53,8 +53,6 @@ pub(in crate::raft) struct Packs {
     /// Room snapshots that are only in memory, with their lengths. Those that are dropped meanwhile are never written.
     queue: Mutex<VecDeque<(Weak<SavedRoom>, u64)>>,
     queued_bytes: AtomicU64,
-    /// Indexes of the room snapshots whose new locations are not in sled yet.
-    moved: Mutex<Vec<u64>>,
     /// Serializes reads, so that restoring many rooms at once needs only one file descriptor.
     reading: Mutex<()>,
     pub(in crate::raft) damage: Damage,
@@ -65,8 +63,8 @@ impl Packs {
     /// Blocks on I/O.
     pub(in crate::raft) fn open(dir: Arc<DataDir>) -> io::Result<Self> {
         let folder = PackFolder::open(dir.path.join(FOLDER))?;
-        let (hot, cold, queue, queued_bytes, moved, reading, damage, repaired) = Default::default();
-        Ok(Self { dir, folder, hot, cold, queue, queued_bytes, moved, reading, damage, repaired })
+        let (hot, cold, queue, queued_bytes, reading, damage, repaired) = Default::default();
+        Ok(Self { dir, folder, hot, cold, queue, queued_bytes, reading, damage, repaired })
     }
 
     /// Returns a reference that keeps a pack from being deleted.
@@ -134,7 +132,6 @@ impl Packs {
         };
         let extent = open.append(room, &frame(&room.item(bytes))?)?;
         *room.place.lock() = Place::Pack(Arc::clone(&extent));
-        self.moved.lock().push(room.index);
         Ok(extent)
     }
 
@@ -148,10 +145,6 @@ impl Packs {
         self.seal(&mut self.hot.lock())?;
         self.seal(&mut self.cold.lock())?;
         self.dir.sync_folder(FOLDER)
-    }
-
-    pub(super) fn take_moved(&self) -> Vec<u64> {
-        std::mem::take(&mut self.moved.lock())
     }
 
     /// Reads and verifies a room snapshot. Blocks on I/O.

@@ -4,14 +4,23 @@
 //! RRSNAP01 · frame · frame · … · crc32 of everything before it
 //! frame = length in 4 bytes, then one encoded item: meta first, records, room snapshots, end last
 //! ```
-//! A *full* snapshot contains the room snapshots. A *checkpoint* contains their locations instead.
+//! A *full* snapshot contains the room snapshots. A *checkpoint* only names a sled database. Up to data format 10,
+//! it contains the records and the locations of the room snapshots itself.
 
-use std::io::{self, Read, Write};
+use std::{
+    io::{self, Read, Write},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{codec, model::RoomId, raft::types::SnapshotMeta, registry::Record};
+use crate::{
+    codec,
+    model::RoomId,
+    raft::{storage::database::Database, types::SnapshotMeta},
+    registry::Record,
+};
 
 const MAGIC: &[u8; 8] = b"RRSNAP01";
 const FRAME_BYTES_MAX: u32 = 64 * 1024 * 1024;
@@ -38,6 +47,8 @@ pub(in crate::raft) enum SnapshotItem {
     RoomLocation { index: u64, location: Location },
     /// Stands for a damaged room snapshot. Only in partial backups, which earlier releases therefore refuse.
     MissingRoom(RoomId),
+    /// The database with all records and locations, and the packs that those refer to. Only in checkpoints.
+    Database { database: Arc<Database>, packs: Vec<u64> },
 }
 
 /// The position of a room snapshot in the packs.

@@ -24,6 +24,12 @@ impl<'a> PacedFile<'a> {
         Ok(BufWriter::with_capacity(BUFFER_BYTES, Self { file: create_file(path)?, dir, unsynced: 0 }))
     }
 
+    pub(super) fn copy(from: &Path, to: &Path, dir: &'a DataDir) -> io::Result<()> {
+        let mut copy = Self::create(to, dir)?;
+        io::copy(&mut File::open(from)?, &mut copy)?;
+        copy.flush()
+    }
+
     pub(super) fn sync(&mut self) -> io::Result<()> {
         self.unsynced = 0;
         self.file.sync_all()

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fs::File, io, path::Path, sync::Arc};
 
-use super::{store::AppliedState, view::StateView};
+use super::view::{AppliedState, StateView};
 use crate::{
     model::RoomId,
     raft::storage::{
@@ -44,7 +44,7 @@ impl Loader {
     }
 
     /// Adds an item from this node's own disk.
-    pub(super) fn take(&mut self, item: SnapshotItem) -> io::Result<()> {
+    pub(in crate::raft::storage) fn take(&mut self, item: SnapshotItem) -> io::Result<()> {
         match item {
             SnapshotItem::RoomLocation { index, location } => _ = self.locations.insert(index, location),
             SnapshotItem::MissingRoom(room_id) => self.missing.push(room_id),

@@ -22,7 +22,7 @@ pub(in crate::raft) async fn run(shared: SharedRegistry) {
     let mut has_failed = false;
     loop {
         if !has_more {
-            let _ = timeout(IDLE_MAX, shared.wakeups.packs.notified()).await;
+            let _ = timeout(IDLE_MAX, shared.pack_work.notified()).await;
             sleep(PAUSE).await;
         }
         let own = shared.clone();
@@ -42,7 +42,7 @@ fn round(shared: &SharedRegistry) -> io::Result<bool> {
     shared.packs.remove_unused();
     shared.dir.measure();
     shared.packs.write_queued()?;
-    shared.packs.compact(shared.pack_usage()).inspect(|_| shared.note_moved())
+    shared.packs.compact(shared.pack_usage())
 }
 
 /// Writes the waiting room snapshots now if they take too much memory.

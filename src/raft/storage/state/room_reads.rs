@@ -34,7 +34,7 @@ impl SharedRegistry {
             {
                 self.packs.repair(room, bytes.clone());
                 self.snapshots.note_damage();
-                self.wakeups.packs.notify_one();
+                self.pack_work.notify_one();
                 *result = Ok(bytes);
             }
         }

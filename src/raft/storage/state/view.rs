@@ -1,8 +1,10 @@
 //! The whole state of the state machine at one log entry.
 
-use super::store::AppliedState;
 use crate::{
-    raft::{storage::packs::SavedRooms, types::SnapshotMeta},
+    raft::{
+        storage::packs::SavedRooms,
+        types::{LogId, SnapshotMeta, StoredMembership},
+    },
     registry::Registry,
 };
 
@@ -12,6 +14,13 @@ pub struct StateView {
     pub(in crate::raft) registry: Registry,
     pub(in crate::raft) applied: AppliedState,
     pub(in crate::raft) rooms: SavedRooms,
+}
+
+/// The last applied entry, and the cluster's membership at that entry.
+#[derive(Debug, Clone, Default)]
+pub(in crate::raft) struct AppliedState {
+    pub(in crate::raft) last_applied: Option<LogId>,
+    pub(in crate::raft) membership: StoredMembership,
 }
 
 impl StateView {

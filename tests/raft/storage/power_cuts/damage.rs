@@ -34,12 +34,9 @@ pub(crate) async fn try_damage(round: &Round, count: usize, chance: &mut StdRng)
     refused
 }
 
-/// Flips a bit in a file that cannot be rebuilt. Returns a description of the location.
+/// Flips a bit in a file. Returns a description of the location.
 fn change_one_bit(disk: &Path, chance: &mut StdRng) -> Option<String> {
-    let is_needed = |file: &PathBuf| {
-        let rebuilt = ["sled", "sled.clean"].iter().any(|name| file.iter().any(|part| part == *name));
-        !rebuilt && fs::metadata(file).is_ok_and(|file| file.len() > 0)
-    };
+    let is_needed = |file: &PathBuf| fs::metadata(file).is_ok_and(|file| file.len() > 0);
     let files: Vec<PathBuf> = files(disk).into_iter().filter(is_needed).collect();
     let file = files.choose(chance)?;
     let mut bytes = fs::read(file).expect("read");

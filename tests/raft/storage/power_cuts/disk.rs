@@ -161,7 +161,7 @@ impl Disk {
     }
 
     /// Whether any directory has several unsynced updates, which a power cut could reorder. Ignores the sled store,
-    /// which is rebuilt after a crash.
+    /// whose spare database mostly has such updates.
     pub(crate) fn may_reorder_names(&self, number: Number) -> bool {
         let Node::Folder(folder) = &self.nodes[number] else { return false };
         let mut below = folder.present.iter().filter(|(name, _)| *name != "sled").map(|(_, below)| *below);

@@ -103,8 +103,7 @@ impl Play<'_> {
                 let mut names: Vec<String> = entries.collect();
                 names.sort();
                 assert_eq!(names, folder.present.keys().cloned().collect::<Vec<_>>(), "{}", path.display());
-                // Skip the sled store, whose background threads were still writing when the process exited.
-                for (name, below) in folder.present.iter().filter(|(name, _)| *name != "sled") {
+                for (name, below) in &folder.present {
                     self.assert_same(*below, &path.join(name));
                 }
             }

@@ -88,6 +88,7 @@ impl<'a> Replay<'a> {
                 }
             }
             "write" | "writev" | "pwrite64" | "pwritev" => return self.write(call, result),
+            "copy_file_range" => return self.copy(call, result),
             "ftruncate" => return self.change_length(call),
             "fsync" | "fdatasync" => return self.sync(call.thread),
             "rename" | "renameat" | "renameat2" | "unlink" | "unlinkat" | "rmdir" | "mkdir" | "mkdirat" => {
@@ -178,6 +179,21 @@ impl<'a> Replay<'a> {
         if !positioned && let Some(opened) = self.opened(call.number(0)) {
             opened.position = at + written;
         }
+        Effect::Disk
+    }
+
+    /// A copy between the positions of two descriptors.
+    fn copy(&mut self, call: &Call<'a>, result: i64) -> Effect {
+        let length = usize::try_from(result).expect("a length");
+        let [Some((source, from)), Some((target, at))] = [0, 2].map(|place| {
+            let opened = self.opened(call.number(place))?;
+            opened.position += length;
+            Some((opened.node?, opened.position - length))
+        }) else {
+            return Effect::None;
+        };
+        let bytes = self.disk.file(source).present[from..from + length].to_vec();
+        self.disk.file(target).change(FileChange::Written { at, bytes });
         Effect::Disk
     }
 

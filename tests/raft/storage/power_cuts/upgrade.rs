@@ -1,4 +1,4 @@
-//! A fixed plan that migrates a directory without packs, raises its format, compacts it and installs a snapshot.
+//! A fixed plan that migrates a directory without packs, raises its format, moves it to sled, compacts it and installs a snapshot.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use super::{
     writer::{DATA, Orders},
 };
 use crate::{
-    files::{files, find, use_full_snapshot, use_layout_without_packs},
+    files::{files, find, use_full_snapshot, use_layout_without_packs, without_last_checkpoint},
     storage::helpers::{RAISED_AT, log_id, open, outgoing, read_all, run, save_snapshot},
 };
 
@@ -27,7 +27,6 @@ pub(crate) async fn record(folder: &Path) -> Round {
         Step::Purge { term: 1, to: RAISED_AT + 4 },
         Step::Commit { to: RAISED_AT + 12 },
         Step::PassDay,
-        // sled and the checkpoint now refer to different packs.
         Step::Reopen,
         Step::BuildSnapshot,
         Step::InstallSnapshot { term: 1, index: RAISED_AT + 30 },
@@ -50,7 +49,7 @@ async fn prepare(data: &Path) {
     let full = read_all(outgoing(&storage).await).await;
     storage.log().purge(log_id(90)).await.expect("purged");
     run(&storage, 91, RAISED_AT - 1).await;
-    storage.close().await.expect("closed");
+    without_last_checkpoint(data, storage.close()).await.expect("closed");
     use_full_snapshot(data, 90, &full);
     use_layout_without_packs(data);
 }
