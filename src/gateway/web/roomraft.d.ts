@@ -295,7 +295,8 @@ export interface Room {
 
   /**
    * Calls `handler` when {@link status} changes. It is also called if the room's server fails while the connection stays
-   * open: the status is then still `playing`, and `uncertain` lists the affected messages.
+   * open: the status is then still `playing`, and `uncertain` lists the affected messages. A handler that is added
+   * after the room was left is called once.
    */
   onStatus(handler: (status: Status, detail: StatusDetail) => void): () => void
 

@@ -174,7 +174,7 @@ i,Object.prototype)}function updated(e,{data:t,whole:i,patch:r=!1,nulls:a=[]},{f
 e)return e;for(let i of Object.keys(e))frozen(e[i],t?.[i]);return Object.freeze(e)}function merged(e,t,i){if(Object(t)!==t||Array.isArray(t))return t;let r=Object(e)!==e||Array.isArray(e)?{}:{...e};for(let a in t)
 t[a]===null?delete r[a]:r[own(r,a)]=i?merged(r[a],t[a],!0):t[a];return r}function withNull(e,[t,...i]){return{...e,[t]:i.length?withNull(e[t],i):null}}function keepWritable(e,t,i=!0){for(let r of t){let a=e[r];
 Object.defineProperty(e,r,{get:()=>a,set(s){a=s},enumerable:i})}}var MEMORY=Symbol("memory"),GIVE_UP=Symbol("give up"),REPLACE=Symbol("replace"),RECONNECT_TIMEOUT_MS=6e4,HIDDEN_OUTAGE_MS=18e4,LEAVE_TIMEOUT_MS=3e3,
-LEAVE_RETRY_MS=250,SHORT_LIVED_MS=2e3,OWN_STATE_WAIT_MS=1e3,WAKE_EVENTS=["online","pageshow","visibilitychange"],Room=class{id="";playerId="";token="";state;own;#status="joining";#config;#link;#hasEnded=!1;#ending;#isSeated=!1;#playerData;#search;#connectedAt=0;#relayedPast;#shortLivedCount=0;#tolerance=1;#leaving;#wantsToLeave=!1;#onEnd;#inbox;#rollbacks=new Rollbacks;#moments=new Moments;#seen=new SeenMessages;#deadlines=new Map;#outbox=new Outbox(
+LEAVE_RETRY_MS=250,SHORT_LIVED_MS=2e3,OWN_STATE_WAIT_MS=1e3,WAKE_EVENTS=["online","pageshow","visibilitychange"],Room=class{id="";playerId="";token="";state;own;#status="joining";#lastDetail;#config;#link;#hasEnded=!1;#ending;#isSeated=!1;#playerData;#search;#connectedAt=0;#relayedPast;#shortLivedCount=0;#tolerance=1;#leaving;#wantsToLeave=!1;#onEnd;#inbox;#rollbacks=new Rollbacks;#moments=new Moments;#seen=new SeenMessages;#deadlines=new Map;#outbox=new Outbox(
 e=>this.#inbox.reportLimit(e));#requests=new Requests(()=>this.#linkToRoom);#statusHandlers=new Set;#stateHandlers=new Set;#ownHandlers=new Set;#tickHandlers=new Set;#settleFirstState=()=>{};#firstState=new Promise(
 e=>this.#settleFirstState=e);constructor(e){this.#config=e,this.#inbox=new Inbox(e.keepMessages),keepWritable(this,["id","playerId","token"]),keepWritable(this,["state","own"],
 !e.freezeState)}static async enter(e,t,{onEnd:i,urls:r=e.addresses.ordered(),signal:a,kept:s}){throwIfAborted(a);let $=new this(e);$.#onEnd=i,$.#playerData=t.input.playerData,$.#seen=
@@ -187,35 +187,35 @@ return this.#hasEnded?void 0:this.#link}timeLeft(e){let t=this.#deadlines.get(e)
 "left"&&this.#outbox.send({type:typeName(e),data:t},this.#linkToRoom)}async request(e,t,i={}){if(checkData(t,typeof i=="object"?[]:[i]),this.#leaving||this.#status==="l\
 eft")throw failure("UNAVAILABLE",`"${e}" was not sent: the player has left the room`);if(!this.token)throw new RoomraftError("INVALID_REQUEST",`"${e}" was not sent: spectators cannot make requests`);return this.
 #requests.request(typeName(e),t,i.timeoutMs??this.#config.timeoutMs,this.#outbox.position)}onMessage(e,t){return this.#inbox.on(e,t)}onBinary(e){return this.#inbox.
-on(BINARY,e)}onStatus(e){return subscribe(this.#statusHandlers,e)}onState(e){return this.state!==void 0&&defer(()=>notify([e],this.state,this.state)),subscribe(this.#stateHandlers,e)}onOwn(e){
-return this.own!==void 0&&defer(()=>notify([e],this.own)),subscribe(this.#ownHandlers,e)}onTick(e){return subscribe(this.#tickHandlers,e)}onRollback(e){return subscribe(this.#rollbacks.
-handlers,e)}leave(){return this.#leaving??=this.#leave(),this.#leaving}async #leave(){this.#wantsToLeave=!0,this.#onEnd?.(this.id),this.#requests.
-isIdle||await this.#requests.untilIdle();for(let e=LEAVE_TIMEOUT_MS;this.#link&&e>0;e-=LEAVE_RETRY_MS){let t=await this.#link.request("LeaveRoom",{},e).catch(i=>i);if(isTemporary(
-t)||(this.#isSeated=!1),t?.code!=="RATE_LIMITED")break;await new Promise(i=>setTimeout(i,LEAVE_RETRY_MS))}this.#finish()}async[GIVE_UP](){this.#link&&await giveUpSeat(this.#link),
-this.#finish()}[REPLACE](){this.#finish(removal(REPLACED))}async #awaitFirstState(){let e=()=>this.#finish(failure("TIMEOUT","the room did not send its state")),t=countdown(
-this.#config.timeoutMs,e,()=>this.#link?.heartbeat.isTransferring),i=await this.#firstState;if(t(),i)throw i}#receive(e,t){if(this.#rollbacks.observe(e,t),this.
-#moments.observe(e),e===BINARY)this.#receiveBinary(t);else if(e==="RoomMessage")this.#receiveMessage(t);else if(e==="$recent"){this.#seen.catchUp(t,!this.token)&&this.#inbox.
-deliver(MISSED,{},!0);for(let i of t.messages??[])this.#receive("RoomMessage",{...i,late:i.type!==MISSED})}else if(e==="$redirect"){let i=failure("UNAVAILABLE","the room has moved to another s\
-erver");this.#reconnect(i,resolveRedirect(t.address,this.address))}else e==="$timers"?this.#deadlines=new Map(Object.entries(t).map(([i,r])=>[i,Date.now()+r])):e==="$tick"?notify(this.
-#tickHandlers,...t):e==="$restored"?this.#requests.repeater()():e==="$cutOff"?this.#moveIfPossible():e==="$uncertain"&&"handled"in t?this.#acknowledge(t,"the room's ser\
-ver was lost"):e==="$uncertain"&&this.#reportUncertain(withoutRequests(t.messages),"the room's server was lost")}async #moveIfPossible(){let e=this.#link,t=e&&await probeOtherServer(
-this.#config,e.url);t&&e===this.#link&&this.#reconnect(failure("UNAVAILABLE","the server is cut off from its cluster"),t)}#acknowledge(e,t){this.#link&&this.#reportUncertain(
-toMessages(this.#outbox.acknowledge(e,this.#link)),t)}#reportUncertain(e,t){e.length&&notify(this.#statusHandlers,this.#status,{error:failure("UNAVAILABLE",t),uncertain:e,
-unsent:[]})}#receiveBinary(e){let t=new Reader(e,this.#config);if(!t.isState)return this.#seen.addBinary(),this.#inbox.deliver(BINARY,e,!0);this.#moments.receive(
-t.isOwn,()=>{if(t.isOwn)return this.#setOwn(t.read(this.own).value);let{value:i,changes:r}=t.read(this.state);return this.#setState(i,r,i===r)})}#receiveMessage(e){let{type:t,data:i}=e;
-if(!this.#seen.add(e))return;if(t==="$response")return this.#requests.receive(i);if(t==="$own")return this.#moments.receive(!0,()=>this.#setOwn(updated(this.own,e,this.
-#config)));if(t==="$state")return this.#moments.receive(!1,()=>this.#setJsonState(e));if(this.#inbox.deliver(t,i,t[0]!=="$"||t===MISSED,e.late),t!=="$left")return;let r=removal(
-i.reason);if(i.canReconnect)return this.#reconnect(r);if(!this.#hasEnded)return this.#finish(r);this.#ending=r,this.#settleFirstState(),this.#disconnect(),
-setTimeout(()=>this.#finish(r))}#setJsonState(e){let t=this.#setState(updated(this.state,e,this.#config),e.data,e.whole);return()=>{t(),this.#inbox.deliver("$st\
-ate",e.data)}}#setState(e,t,i){return this.state=e,i&&this.own!==void 0&&(this.own=void 0,setTimeout(()=>this.own===void 0&&this.#setOwn(void 0)(),OWN_STATE_WAIT_MS)),this.#settleFirstState(),
-()=>notify(this.#stateHandlers,e,t)}#setOwn(e){return this.own=e,()=>{notify(this.#ownHandlers,e),this.#inbox.deliver("$own",e)}}async #takeSeat(e,t,i,r,a){this.
-#search=e;let{link:s,response:$,relayedPast:n}=await e.run(t,i,r,a);if(this.#relayedPast=n,this.#search=void 0,this.#status==="left")return giveUpSeat(s),s.close();this.
-#link=s,s.heartbeat.tolerance=this.#tolerance,this.#connectedAt=Date.now(),this.id=$.roomId,this.playerId=$.playerId,this.token=$.sessionToken,this.#hasEnded=!!$.ended,
-this.#isSeated=!!this.token&&!this.#hasEnded,s.onEcho=v=>this.#acknowledge(v,"the room does not acknowledge messages");let o=this.#requests.repeater(),h=this.#outbox.
-resume($,this.#linkToRoom,o);return o(),this.#setStatus("playing",void 0,h),s.listen((v,p)=>{this.#link===s&&(this.ping!==void 0&&(this.#tolerance=s.heartbeat.tolerance=
-1),this.#receive(v,p))},v=>this.#link===s&&this.#reconnect(v)),$}async #reconnect(e,t){if(this.#leaving&&this.#requests.isIdle)return this.#finish();
-if(!this.#link)return;let{url:i,isSilent:r,error:a}=this.#link;r&&(this.#tolerance=Math.min(this.#tolerance*2,4));let{addresses:s,capabilities:$}=this.#config;a&&
-s.onFailed(i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),o=!t&&Date.now()-this.#connectedAt<SHORT_LIVED_MS;if(this.#shortLivedCount=o?this.#shortLivedCount+
+on(BINARY,e)}onStatus(e){let t=this.#lastDetail;return this.#status==="left"&&defer(()=>this.#statusHandlers.has(e)&&notify([e],"left",t)),subscribe(this.#statusHandlers,
+e)}onState(e){return this.state!==void 0&&defer(()=>notify([e],this.state,this.state)),subscribe(this.#stateHandlers,e)}onOwn(e){return this.own!==void 0&&defer(()=>notify([e],this.own)),subscribe(
+this.#ownHandlers,e)}onTick(e){return subscribe(this.#tickHandlers,e)}onRollback(e){return subscribe(this.#rollbacks.handlers,e)}leave(){return this.#leaving??=this.#leave(),
+this.#leaving}async #leave(){this.#wantsToLeave=!0,this.#onEnd?.(this.id),this.#requests.isIdle||await this.#requests.untilIdle();for(let e=LEAVE_TIMEOUT_MS;this.
+#link&&e>0;e-=LEAVE_RETRY_MS){let t=await this.#link.request("LeaveRoom",{},e).catch(i=>i);if(isTemporary(t)||(this.#isSeated=!1),t?.code!=="RATE_LIMITED")break;await new Promise(
+i=>setTimeout(i,LEAVE_RETRY_MS))}this.#finish()}async[GIVE_UP](){this.#link&&await giveUpSeat(this.#link),this.#finish()}[REPLACE](){this.#finish(removal(REPLACED))}async #awaitFirstState(){
+let e=()=>this.#finish(failure("TIMEOUT","the room did not send its state")),t=countdown(this.#config.timeoutMs,e,()=>this.#link?.heartbeat.isTransferring),i=await this.#firstState;
+if(t(),i)throw i}#receive(e,t){if(this.#rollbacks.observe(e,t),this.#moments.observe(e),e===BINARY)this.#receiveBinary(t);else if(e==="RoomMessage")this.#receiveMessage(
+t);else if(e==="$recent"){this.#seen.catchUp(t,!this.token)&&this.#inbox.deliver(MISSED,{},!0);for(let i of t.messages??[])this.#receive("RoomMessage",{...i,late:i.type!==MISSED})}else if(e===
+"$redirect"){let i=failure("UNAVAILABLE","the room has moved to another server");this.#reconnect(i,resolveRedirect(t.address,this.address))}else e==="$timers"?this.#deadlines=new Map(Object.
+entries(t).map(([i,r])=>[i,Date.now()+r])):e==="$tick"?notify(this.#tickHandlers,...t):e==="$restored"?this.#requests.repeater()():e==="$cutOff"?this.#moveIfPossible():e==="$un\
+certain"&&"handled"in t?this.#acknowledge(t,"the room's server was lost"):e==="$uncertain"&&this.#reportUncertain(withoutRequests(t.messages),"the room's server was lost")}async #moveIfPossible(){
+let e=this.#link,t=e&&await probeOtherServer(this.#config,e.url);t&&e===this.#link&&this.#reconnect(failure("UNAVAILABLE","the server is cut off from its cluster"),t)}#acknowledge(e,t){
+this.#link&&this.#reportUncertain(toMessages(this.#outbox.acknowledge(e,this.#link)),t)}#reportUncertain(e,t){e.length&&notify(this.#statusHandlers,this.
+#status,{error:failure("UNAVAILABLE",t),uncertain:e,unsent:[]})}#receiveBinary(e){let t=new Reader(e,this.#config);if(!t.isState)return this.#seen.addBinary(),this.#inbox.
+deliver(BINARY,e,!0);this.#moments.receive(t.isOwn,()=>{if(t.isOwn)return this.#setOwn(t.read(this.own).value);let{value:i,changes:r}=t.read(this.state);return this.#setState(i,
+r,i===r)})}#receiveMessage(e){let{type:t,data:i}=e;if(!this.#seen.add(e))return;if(t==="$response")return this.#requests.receive(i);if(t==="$own")return this.#moments.receive(
+!0,()=>this.#setOwn(updated(this.own,e,this.#config)));if(t==="$state")return this.#moments.receive(!1,()=>this.#setJsonState(e));if(this.#inbox.deliver(t,i,t[0]!==
+"$"||t===MISSED,e.late),t!=="$left")return;let r=removal(i.reason);if(i.canReconnect)return this.#reconnect(r);if(!this.#hasEnded)return this.#finish(r);this.#ending=r,
+this.#settleFirstState(),this.#disconnect(),setTimeout(()=>this.#finish(r))}#setJsonState(e){let t=this.#setState(updated(this.state,e,this.#config),e.data,
+e.whole);return()=>{t(),this.#inbox.deliver("$state",e.data)}}#setState(e,t,i){return this.state=e,i&&this.own!==void 0&&(this.own=void 0,setTimeout(()=>this.own===void 0&&this.#setOwn(
+void 0)(),OWN_STATE_WAIT_MS)),this.#settleFirstState(),()=>notify(this.#stateHandlers,e,t)}#setOwn(e){return this.own=e,()=>{notify(this.#ownHandlers,e),this.#inbox.
+deliver("$own",e)}}async #takeSeat(e,t,i,r,a){this.#search=e;let{link:s,response:$,relayedPast:n}=await e.run(t,i,r,a);if(this.#relayedPast=n,this.#search=void 0,this.#status===
+"left")return giveUpSeat(s),s.close();this.#link=s,s.heartbeat.tolerance=this.#tolerance,this.#connectedAt=Date.now(),this.id=$.roomId,this.playerId=$.playerId,this.token=$.sessionToken,
+this.#hasEnded=!!$.ended,this.#isSeated=!!this.token&&!this.#hasEnded,s.onEcho=v=>this.#acknowledge(v,"the room does not acknowledge messages");let o=this.#requests.
+repeater(),h=this.#outbox.resume($,this.#linkToRoom,o);return o(),this.#setStatus("playing",void 0,h),s.listen((v,p)=>{this.#link===s&&(this.ping!==void 0&&(this.#tolerance=
+s.heartbeat.tolerance=1),this.#receive(v,p))},v=>this.#link===s&&this.#reconnect(v)),$}async #reconnect(e,t){if(this.#leaving&&this.#requests.isIdle)return this.
+#finish();if(!this.#link)return;let{url:i,isSilent:r,error:a}=this.#link;r&&(this.#tolerance=Math.min(this.#tolerance*2,4));let{addresses:s,capabilities:$}=this.
+#config;a&&s.onFailed(i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),o=!t&&Date.now()-this.#connectedAt<SHORT_LIVED_MS;if(this.#shortLivedCount=o?this.#shortLivedCount+
 1:0,this.#setStatus("reconnecting",e,this.#disconnect()),this.status!=="reconnecting")return;let h=this.#search=new Search(this.#config,r?[i]:[],this.#relayedPast),
 v={remembers:!0,lastSend:this.#outbox.lastNumber,playerData:this.#playerData},p=this.token?{name:"ReconnectRoom",input:{sessionToken:this.token,...v,...$}}:{name:"JoinRoom",input:{roomId:this.
 id,watch:!0,playerData:this.#playerData,...$},isRepeated:!0},d=Date.now(),u=()=>globalThis.document?.hidden&&Date.now()-d<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await h.backOff(
@@ -223,15 +223,15 @@ this.#shortLivedCount*1e3),await this.#takeSeat(h,p,n,RECONNECT_TIMEOUT_MS,u)}ca
 #wantsToLeave&&this.#isSeated&&(this.#isSeated=!1,this.#config.leaveLater(this.token)),this.#status!=="left"){for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(
 t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(e),this.#requests.giveUpAll(e?.detail??"the player has left the room"),
 this.#setStatus("left",e,this.#disconnect().concat(this.#outbox.giveUp()),this.#outbox.drain())}}#disconnect(){let e=this.#link;return this.#link=
-void 0,this.#moments.reset(),e?.close(),e?this.#outbox.onClosed(e):[]}#setStatus(e,t,i=[],r=[]){this.#status=e,notify(this.#statusHandlers,e,{error:t,uncertain:withoutRequests(
-toMessages(i)),unsent:toMessages(r)})}#abandon(){this.#search?.abandon(),this.#search=void 0,this.#link&&giveUpSeat(this.#link),this.#finish()}#wake=()=>{
-this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){return e.request("LeaveRoom",{cancels:!0},LEAVE_TIMEOUT_MS).catch(()=>{})}var PREFIX="roomraft kept ",TAB_KEY="roomraf\
-t tab",KEPT_MS=1440*60*1e3,ofPage,inMemory={};function keptSeats(e){return!ofPage&&e&&records()===inMemory&&warn("keepSeat needs a page with localStorage"),ofPage??=new KeptSeats}var KeptSeats=class{#page=`${Math.
-random()}`;#tab=attempt(()=>globalThis.sessionStorage.getItem(TAB_KEY))??this.#page;#playing=new Map;#lastTakenAt=0;#hasLock=!1;#unlock=()=>{};#givingUp;constructor(){
+void 0,this.#moments.reset(),e?.close(),e?this.#outbox.onClosed(e):[]}#setStatus(e,t,i=[],r=[]){this.#status=e,this.#lastDetail={error:t,uncertain:withoutRequests(
+toMessages(i)),unsent:toMessages(r)},notify(this.#statusHandlers,e,this.#lastDetail)}#abandon(){this.#search?.abandon(),this.#search=void 0,this.#link&&
+giveUpSeat(this.#link),this.#finish()}#wake=()=>{this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){return e.request("LeaveRoom",{cancels:!0},LEAVE_TIMEOUT_MS).
+catch(()=>{})}var PREFIX="roomraft kept ",TAB_KEY="roomraft tab",KEPT_MS=1440*60*1e3,ofPage,inMemory={};function keptSeats(e){return!ofPage&&e&&records()===inMemory&&warn("keepSeat needs a page with l\
+ocalStorage"),ofPage??=new KeptSeats}var KeptSeats=class{#page=`${Math.random()}`;#tab=attempt(()=>globalThis.sessionStorage.getItem(TAB_KEY))??this.#page;#playing=new Map;#lastTakenAt=0;#hasLock=!1;#unlock=()=>{};#givingUp;constructor(){
 globalThis.addEventListener?.("pagehide",()=>{attempt(()=>globalThis.sessionStorage.setItem(TAB_KEY,this.#tab)),this.#storeAll(!0),this.#unlock()}),globalThis.addEventListener?.(
 "pageshow",e=>e.persisted&&this.#open()),globalThis.addEventListener?.("storage",()=>this.#endTakenSeats()),this.#open()}async take({urls:e,book:t,login:i,ignoresUser:r,timeoutMs:a,
 call:s,options:$,resume:n,enter:o}){let{signal:h,newSeat:v,seatName:p,playerData:d}=$;if(h&&(await h).aborted)return o();let u=l=>JSON.stringify([e,l]),c=[s,{code:normalized(s.roomId??"")}].map(u),f=()=>stored().
-filter(l=>!this.#playing.has(l.token)&&c.some(U=>l.keys.includes(U))),m=hash(JSON.stringify(p?{seatName:p}:[d])),[w]=f().length?await Promise.all([heldLocks(),r||i.refresh(a)]):[],y=l=>l.isFree||
+filter(l=>!this.#playing.has(l.token)&&c.some(D=>l.keys.includes(D))),m=hash(JSON.stringify(p?{seatName:p}:[d])),[w]=f().length?await Promise.all([heldLocks(),r||i.refresh(a)]):[],y=l=>l.isFree||
 l.hasLock&&w?.includes(PREFIX+l.page)===!1,b=f().filter(l=>!l.isLeft),k=b.find(l=>l.tab===this.#tab&&y(l)&&(r||l.user===i.user)),O=l=>l.user===i.user&&(l.user?!r:l.person===m),I=l=>p&&l.person===
 m&&(r||l.user===i.user),S=v?void 0:k??b.filter(l=>I(l)||O(l)&&y(l)).pop(),T=f().filter(l=>l.isLeft?l.page!==this.#page:v&&l.token===k?.token),A=S&&this.#resume(S,n);(v||T.length)&&await(this.
 #givingUp=Promise.all([this.#givingUp,Promise.all(T.map(l=>giveUp(l,n)))]));let E=A&&await A,g=E??await o(),L=codeIn(g.id).map(l=>u({code:l})).concat(u(s),u({roomId:g.id})),M=E&&S,R=Array.

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import { Client } from "../../../src/gateway/web/roomraft.js"
-import { Network } from "./network.mjs"
+import { accept, Network } from "./network.mjs"
 
 const HANGS = { handshakeMs: Infinity }
 const FIREFOX = { userAgent: "Gecko/20100101 Firefox/140.0" }
@@ -48,4 +48,16 @@ test("joinNamed never joins by type alone", async () => {
   const network = new Network({ a: {} })
   await network.run(new Client("a").joinNamed("guild", undefined))
   assert.equal(network.last.sent[0][3].roomKey, "")
+})
+
+test("an end that arrives with the join reaches a handler that is added afterwards", async () => {
+  const respond = (packet, socket) => {
+    accept(packet, socket)
+    if (packet[2] === "JoinRoom") socket.receive(3, "RoomMessage", { type: "$left", data: { reason: "over" } })
+  }
+  const network = new Network({ a: { respond } })
+  const [room, heard] = [await network.join(), []]
+  room.onStatus((status, { error }) => heard.push([status, error.detail]))
+  await network.advance(0)
+  assert.deepEqual(heard, [["left", "over"]])
 })
