@@ -239,7 +239,8 @@ impl Backend {
     /// Lists a room's seats that are reserved for players who have not joined yet, by a local read.
     pub(crate) async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
         let Some(registry) = self.internal() else { return Ok(Vec::new()) };
-        let held = registry.seats(room_id).await?.into_iter().filter(|seat| seat.state == SeatState::Held);
+        let held =
+            registry.seats(room_id, Consistency::Local).await?.into_iter().filter(|seat| seat.state == SeatState::Held);
         Ok(held.map(|seat| (seat.player_id, seat.seat_id)).collect())
     }
 
@@ -422,7 +423,10 @@ impl Backend {
     pub(crate) async fn skip_deserted(&self, rooms: &mut Vec<RoomRegistration>) {
         let Some(registry) = self.internal() else { return };
         while let Some(room) = rooms.first().filter(|room| room.player_count > 0)
-            && registry.seats(&room.room_id).await.is_ok_and(|seats| seats.iter().all(Seat::is_kept))
+            && registry
+                .seats(&room.room_id, Consistency::Local)
+                .await
+                .is_ok_and(|seats| seats.iter().all(Seat::is_kept))
         {
             rooms.remove(0);
         }
@@ -431,7 +435,7 @@ impl Backend {
     /// The seats that have no deadline. Empty if the backend cannot lose a release.
     pub(crate) async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>> {
         let Some(registry) = self.internal().filter(|_| self.is_remote()) else { return Ok(Vec::new()) };
-        let seats = registry.seats(room_id).await?.into_iter();
+        let seats = registry.seats(room_id, Consistency::Local).await?.into_iter();
         Ok(seats.filter(|seat| !seat.has_deadline()).map(|seat| seat.seat_id).collect())
     }
 

@@ -321,8 +321,8 @@ impl<B: RegistryBackend> InternalRegistry for B {
         self.look(Consistency::Local, Registry::format).await
     }
 
-    async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>> {
-        self.look(Consistency::Local, |registry| registry.seats(room_id)).await
+    async fn seats(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Vec<Seat>> {
+        self.look(consistency, |registry| registry.seats(room_id)).await
     }
 
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>> {

@@ -330,7 +330,7 @@ impl InternalRegistry for Core {
         async fn data_format(&self) -> AdapterResult<Format> {
             Ok(Format::NEWEST)
         },
-        async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>> {
+        async fn seats(&self, room_id: &RoomId, _consistency: Consistency) -> AdapterResult<Vec<Seat>> {
             self.read_seats(room_id).await
         },
         async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()> {

@@ -260,7 +260,8 @@ impl World {
         }
         for room in self.rooms() {
             let registry = internal_registry(&**self.servers[0].0.adapter()).expect("built in");
-            let seats = registry.seats(room.id()).await.expect("memory").into_iter();
+            let seats =
+                registry.seats(room.id(), roomraft::adapter::Consistency::Local).await.expect("memory").into_iter();
             for id in seats.filter(|seat| seat.state == roomraft::model::SeatState::Held).map(|seat| seat.player_id) {
                 let may_come = |it: &Seeker| it.id == id && it.absent_until > Instant::now();
                 assert!(self.seekers.iter().any(may_come), "a seat is held for {id}, who has gone");

@@ -3,6 +3,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use crate::{
+    adapter::Consistency,
     model::{PlayerId, RoomId, Seat, SeatId, SeatState, TokenHash},
     room::{
         Connection, LastView, Player, Received, SessionToken, Way,
@@ -87,7 +88,7 @@ impl RoomActor {
         // Those who have left, or were kicked, must not count.
         self.free_kicked_seats();
         shared.seat_releases.flush().await;
-        let mut seats = registry.seats(&core.room_id).await.unwrap_or_default();
+        let mut seats = registry.seats(&core.room_id, Consistency::Linearizable).await.unwrap_or_default();
         seats.retain(|seat| {
             seat.state != SeatState::Held
                 && core.player(&seat.player_id).is_none()
@@ -188,7 +189,7 @@ impl RoomActor {
         }
         if stored.is_none() {
             let (adapter, room_id) = (Arc::clone(&self.shared.adapter), self.core().room_id.clone());
-            let seats = adapter.internal()?.seats(&room_id).await.unwrap_or_default();
+            let seats = adapter.internal()?.seats(&room_id, Consistency::Local).await.unwrap_or_default();
             *stored = Some(seats.into_iter().filter_map(|seat| Some((seat.seat_id, seat.token?))).collect());
         }
         stored.as_ref()?.get(&player.seat_id()).copied()

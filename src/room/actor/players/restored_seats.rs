@@ -8,7 +8,7 @@ use std::{pin::pin, sync::Arc, time::Duration};
 use tokio::time::sleep;
 
 use crate::{
-    adapter::{AdapterError, AdapterResult, retry},
+    adapter::{AdapterError, AdapterResult, Consistency, retry},
     model::SeatConfirmation,
     room::{Player, actor::RoomActor, core::RoomCore, shared::Shared},
     util::task::{join_all, spawn},
@@ -44,7 +44,7 @@ pub(in crate::room::actor) async fn confirm_restored_seats(shared: &Shared, core
     };
     // After a panic, the last run's deadlines may still be queued.
     shared.seat_releases.flush().await;
-    let mut seats = registry.seats(&core.room_id).await?;
+    let mut seats = registry.seats(&core.room_id, Consistency::Local).await?;
     seats.retain(|seat| core.player_on_seat(seat.seat_id).is_some_and(is_awaited));
     let calls = seats.into_iter().filter_map(|seat| {
         let confirmation = SeatConfirmation { room: core.room_epoch(), seat_id: seat.seat_id, token: seat.token? };
