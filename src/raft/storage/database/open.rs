@@ -12,6 +12,7 @@ use sled::Db;
 
 use super::pairs::{Pair, Reader};
 use crate::{
+    platform::allocator,
     raft::storage::{data_dir::DataDir, snapshots::format::TakeItem},
     util::open_files::shortage,
 };
@@ -50,7 +51,13 @@ pub(super) fn with_database<T>(folder: &Path, work: impl FnOnce(&Db) -> io::Resu
     }));
     let done = done.unwrap_or_else(|_| Err(io::Error::other("sled panicked")))?;
     // sled's own threads use the database a little longer, until they release the lock on its file.
-    File::open(folder.join("db"))?.lock()?;
+    let file = File::open(folder.join("db"))?;
+    file.lock()?;
+    // A scan takes up to 40 MB, which glibc would keep for each thread that has made one.
+    if file.metadata()?.len() > CACHE_BYTES {
+        crossbeam_epoch::pin().flush();
+        allocator::trim();
+    }
     Ok(done)
 }
 
