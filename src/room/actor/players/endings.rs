@@ -113,13 +113,17 @@ impl RoomActor {
     /// Call before a snapshot is written. After a crash, a seat that it lacks would pass for an undone join.
     pub(in crate::room::actor) fn free_kicked_seats(&mut self) {
         let seats: Vec<_> = self.gate.all_kicks().flat_map(|kicks| std::mem::take(&mut kicks.seats)).collect();
-        seats.into_iter().for_each(|seat_id| self.free(seat_id));
+        for seat_id in seats {
+            self.free(seat_id);
+        }
     }
 
     /// Call once the gate has released their output.
     pub(in crate::room::actor) fn finish_kicks(&mut self, Kicks { endings, seats, mut untold, .. }: Kicks) {
         untold.connections.clear();
-        seats.into_iter().for_each(|seat_id| self.free(seat_id));
+        for seat_id in seats {
+            self.free(seat_id);
+        }
         endings.keep(&self.shared, self.core());
     }
 
