@@ -1,6 +1,7 @@
 //! Lets a member whose checkpoint is damaged join as a new one, and so take its state from the others.
 //!
-//! Its files are only set aside once another member has answered. The same mistake may have damaged all nodes.
+//! Its files are only set aside once the others have a leader without it. The same mistake may have damaged several
+//! nodes, and then its log may have the only copy of some writes.
 
 use std::{fs::File, path::Path, sync::Arc, time::Duration};
 
@@ -9,6 +10,7 @@ use tracing::error;
 
 use super::{parts::RaftNodeError, run::Bound};
 use crate::{
+    model::NodeId,
     quic::ClusterId,
     raft::{
         config::RaftConfig,
@@ -23,7 +25,7 @@ use crate::{
             rejection::{Cause, Rejection},
             snapshots::{CHECKPOINT, format::read_meta},
         },
-        types::{NodeNumber, SnapshotMeta},
+        types::SnapshotMeta,
     },
     util::{task::join_all, threads},
 };
@@ -33,19 +35,21 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Records that the directory is outdated. Fails with `damage` if no other member answers.
+/// Records that the directory is outdated. Fails with `damage` unless the others can do without it.
 pub(super) async fn give_up_directory(config: &RaftConfig, damage: StorageError) -> Result<(), RaftNodeError> {
     let (Some(Identity { node_id: node, .. }), meta) = blocking(config, what_is_left).await? else {
         return Err(damage.into());
     };
-    let Bound { record, endpoint, own, address } = Bound::new(config, node, None)?;
+    // Members tell only a stranger whether they have a leader.
+    let stranger = NodeId(Identity::fresh().node_id);
+    let Bound { record, endpoint, own, address } = Bound::new(config, node, stranger, None)?;
     let others = meta.last_membership.nodes().filter(|(member, _)| **member != node);
     let peers: Vec<_> = others.map(|(_, member)| member.addr.clone()).collect();
     let links = Links::new(endpoint.clone(), Arc::clone(&record));
     let discovery = Discovery::new(config, own, address);
     let mut answered = None;
     if let Some(cluster_id) = record.binding().firm_cluster_id() {
-        let search = find_member(&links, &discovery, &peers, node, cluster_id);
+        let search = find_member(&links, &discovery, &peers, cluster_id);
         answered = timeout(WAIT_MAX, search).await.ok().flatten().map(|address| (cluster_id, address));
     }
     links.close();
@@ -66,16 +70,10 @@ fn what_is_left(data_dir: &Path) -> Result<(Option<Identity>, SnapshotMeta), Sto
     Ok((Identity::load(data_dir)?, meta.ok().flatten().unwrap_or_default()))
 }
 
-/// Returns the address of another member, or `None` at once if the node knows of nobody.
-async fn find_member(
-    links: &Links,
-    discovery: &Discovery,
-    former: &[String],
-    node: NodeNumber,
-    cluster_id: ClusterId,
-) -> Option<String> {
+/// Returns the address of a member that has a leader, or `None` at once if the node knows of nobody.
+async fn find_member(links: &Links, discovery: &Discovery, former: &[String], cluster_id: ClusterId) -> Option<String> {
     let ask = async |address: String| match links.ask(&address, None, PeerRequest::Status, ANSWER_MAX).await {
-        Ok(PeerResponse::Status(other)) if other.node != node && other.standing == Standing::Member(cluster_id) => {
+        Ok(PeerResponse::Status(other)) if other.disowns && other.standing == Standing::Member(cluster_id) => {
             Some(address)
         }
         _ => None,

@@ -86,9 +86,11 @@ pub(super) struct Bound {
 }
 
 impl Bound {
+    /// `shown` is the node id that the others see.
     pub(super) fn new(
         config: &RaftConfig,
         node: NodeNumber,
+        shown: NodeId,
         former: Option<&Rejection>,
     ) -> Result<Self, RaftNodeError> {
         let binding = |source| RaftNodeError::Binding { path: config.data_dir.clone(), source };
@@ -103,7 +105,7 @@ impl Bound {
                 .map_err(binding)?;
         }
         let cluster_id = record.binding().firm_cluster_id();
-        let identity = Identity::new(NodeId(node), config.server_id.clone(), cluster_id);
+        let identity = Identity::new(shown, config.server_id.clone(), cluster_id);
         let endpoint = match &config.machine {
             None => Endpoint::bind(config.listen, identity, &config.security)?,
             Some(machine) => Endpoint::on(machine.socket(config.listen), identity, &config.security)?,
@@ -141,7 +143,8 @@ impl Running {
             opened => opened?,
         };
         storage.log().run_on(config.machine.clone());
-        let bound = Bound::new(config, storage.identity().node_id, former.as_ref());
+        let node = storage.identity().node_id;
+        let bound = Bound::new(config, node, NodeId(node), former.as_ref());
         let Bound { record, endpoint, own, address } = match bound {
             Ok(bound) => bound,
             Err(error) => {

@@ -1,4 +1,5 @@
-//! Checks that a running node's files are still those that its next start needs. It only reports.
+//! Checks that a running node's files are still those that its next start needs. It reports, and has a
+//! missing checkpoint made again.
 //!
 //! Writes to an open file succeed after it was deleted or replaced, so the node would not notice otherwise. The content
 //! of the Raft snapshot and the packs is verified by `member::repair`.
@@ -49,9 +50,10 @@ struct OpenFile {
     is_damaged: bool,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Expected {
     Present,
+    OfCheckpoint,
     /// It stays the same file, and never shrinks.
     Open,
     Identity,
@@ -100,7 +102,10 @@ impl FileCheck {
                 error => format!("is unusable ({error})"),
             };
             // The node itself may have deleted the file meanwhile.
-            self.expected_files().contains_key(path).then(|| format!("{} {fault}", path.display()))
+            if self.expected_files().get(path)? == &Expected::OfCheckpoint {
+                self.registry.snapshots.note_damage();
+            }
+            Some(format!("{} {fault}", path.display()))
         })
     }
 
@@ -134,7 +139,7 @@ impl FileCheck {
         }
         if let Some(file) = self.registry.snapshots.status().current {
             let of_database = file.database.iter().flat_map(|database| database.paths(&self.registry.dir));
-            files.extend(of_database.chain([file.path]).map(|path| (path, Expected::Present)));
+            files.extend(of_database.chain([file.path]).map(|path| (path, Expected::OfCheckpoint)));
         }
         files.extend(self.log_files().into_iter().map(|path| (path, Expected::Open)));
         files
@@ -144,7 +149,7 @@ impl FileCheck {
         let metadata = fs::metadata(path)?;
         let require = |holds: bool, fault: &str| if holds { Ok(()) } else { Err(io::Error::other(fault)) };
         match expected {
-            Expected::Present => Ok(()),
+            Expected::Present | Expected::OfCheckpoint => Ok(()),
             Expected::Binding => RecordFile::open(&self.registry.dir.path, self.node).map(drop),
             Expected::Identity => {
                 let identity = Identity::parse(&fs::read(path)?).map_err(io::Error::other)?;

@@ -2,17 +2,16 @@
 
 use std::{fs, io, path::Path, time::Duration};
 
+use futures_util::future::OptionFuture;
 use roomraft::{
+    adapter::EventHub,
     internals::{OutgoingSnapshot, RaftNode, check_backup, do_everything_here},
     registry::Format,
 };
 use test_support::ports::free_address;
 
-use roomraft::adapter::EventHub;
-
-use super::cluster::stop_all;
 use super::{
-    cluster::{Place, eventually, until},
+    cluster::{Place, eventually, stop_all, until},
     room_cluster::{ROOMS, RoomCluster},
 };
 use crate::{
@@ -139,18 +138,32 @@ async fn member_without_its_checkpoint_takes_the_state_of_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damaged_node_that_no_member_answers_names_the_file_and_keeps_its_directory() {
-    for count in [1, 2] {
+async fn damaged_node_that_the_others_need_names_the_file_and_keeps_its_directory() {
+    for count in [1, 3] {
         let mut cluster = cluster(count).await;
         stop_all(std::mem::take(&mut cluster.nodes)).await;
+        let start = async |place: &Place| RaftNode::start(place.config.clone(), EventHub::default()).await;
+        let minority = OptionFuture::from(cluster.places.get(1).map(start)).await.transpose().expect("it is intact");
         let file = database(cluster.data_dir(0)).join("db");
         flip_bit(&file, 100);
         let before = files(cluster.data_dir(0));
-        let refused = RaftNode::start(cluster.places[0].config.clone(), EventHub::default()).await;
-        let refusal = refused.expect_err("it is damaged").to_string();
+        let refusal = start(&cluster.places[0]).await.expect_err("it is damaged").to_string();
         assert!(refusal.starts_with(&format!("{} is damaged", file.display())), "{refusal}");
         assert_eq!(files(cluster.data_dir(0)), before);
+        stop_all(Vec::from_iter(minority)).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn running_node_replaces_a_deleted_sled_folder() {
+    let mut cluster = cluster(1).await;
+    let checkpoint = cluster.data_dir(0).join("checkpoint");
+    let before = fs::read(&checkpoint).expect("read");
+    fs::remove_dir_all(cluster.data_dir(0).join("sled")).expect("removed");
+    eventually("a new checkpoint", || fs::read(&checkpoint).expect("read") != before).await;
+    cluster.crash(0).await;
+    cluster.assert_saved(0).await;
+    cluster.stop().await;
 }
 
 #[tokio::test]

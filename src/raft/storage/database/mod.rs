@@ -19,7 +19,7 @@ use self::{open::Contents, pairs::Pair};
 use super::{
     data_dir::DataDir,
     error::{StorageError, damaged},
-    files::{remove_durably, sync_folder},
+    files::{create_folder_durably, remove_durably, sync_folder},
     snapshots::format::TakeItem,
 };
 use crate::util::private_files::create_folder;
@@ -96,7 +96,12 @@ impl Database {
     pub(super) fn verify(&self, dir: &DataDir) -> Result<(), StorageError> {
         let folder = self.name.folder(dir);
         self.files.iter().try_for_each(|expected| {
-            let found = Checksum::of(&folder, expected.file.clone());
+            let found = Checksum::of(&folder, expected.file.clone()).map_err(|error| match error.kind() {
+                io::ErrorKind::NotFound => {
+                    damaged("it is missing, and `sled` holds the only copy of this node's records")
+                }
+                _ => error,
+            });
             let same = |found| if found == *expected { Ok(()) } else { Err(damaged("its checksum does not match")) };
             found.and_then(same).map_err(|error| StorageError::unreadable(&folder.join(&expected.file), &error))
         })
@@ -141,6 +146,10 @@ impl Checksum {
 pub(super) fn remove_others(dir: &DataDir, kept: &[Name]) -> io::Result<()> {
     // 0.2.0 trusts a database of its own by this file.
     remove_durably(&dir.path.join("sled.clean"))?;
+    // Somebody may have deleted it under the running node, which still has all records.
+    if !dir.path.join(FOLDER).exists() {
+        create_folder_durably(&dir.path.join(FOLDER))?;
+    }
     for entry in fs::read_dir(dir.path.join(FOLDER))? {
         let path = entry?.path();
         if path.is_dir() && !kept.iter().any(|name| name.folder(dir) == path) {

@@ -91,6 +91,6 @@ mod tests {
             reader.read(&key, &piece, &mut take).expect("read");
         }
         found.sort();
-        assert!(found == records);
+        assert_eq!(found, records);
     }
 }

@@ -118,7 +118,7 @@ struct Kept {
     /// Those that a checkpoint on disk may refer to.
     packs: BTreeMap<u64, Arc<Pack>>,
     databases: Vec<Name>,
-    /// The database that the next checkpoint updates. It also reserves the space for the next start's copy.
+    /// The database that the next checkpoint updates.
     spare: Option<Arc<Database>>,
 }
 
@@ -165,7 +165,8 @@ impl Snapshots {
         let Some(file) = self.status().current else { return Ok(StateView::default()) };
         let Some(database) = file.database else { return Loader::load(Arc::clone(&self.packs), &file.path) };
         let mut loader = Loader::new(Arc::clone(&self.packs), SavedRooms::default());
-        let copy = database.read(&self.dir, &mut |item| loader.take(item))?;
+        let copy = database.read(&self.dir, &mut |item| loader.take(item));
+        let copy = copy.inspect_err(|_| drop(self.remove_replaced()))?;
         // On a full disk, the log needs the space first.
         self.kept.lock().spare = self.dir.require_free(RESERVE_BYTES).ok().map(|()| Arc::new(copy));
         self.remove_replaced()?;
