@@ -3,7 +3,7 @@
 //! Its files are only set aside once the others have a leader without it. The same mistake may have damaged several
 //! nodes, and then its log may have the only copy of some writes.
 
-use std::{fs::File, path::Path, sync::Arc, time::Duration};
+use std::{fs::File, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use tokio::time::{sleep, timeout};
 use tracing::error;
@@ -42,7 +42,10 @@ pub(super) async fn give_up_directory(config: &RaftConfig, damage: StorageError)
     };
     // Members tell only a stranger whether they have a leader.
     let stranger = NodeId(Identity::fresh().node_id);
-    let Bound { record, endpoint, own, address } = Bound::new(config, node, stranger, None)?;
+    // On another port, since a closed socket may keep its own for a moment.
+    let advertise = config.advertise.clone().or_else(|| Some(config.listen.to_string()));
+    let asking = RaftConfig { listen: SocketAddr::new(config.listen.ip(), 0), advertise, ..config.clone() };
+    let Bound { record, endpoint, own, address } = Bound::new(&asking, node, stranger, None)?;
     let others = meta.last_membership.nodes().filter(|(member, _)| **member != node);
     let peers: Vec<_> = others.map(|(_, member)| member.addr.clone()).collect();
     let links = Links::new(endpoint.clone(), Arc::clone(&record));

@@ -39,7 +39,7 @@ pub(crate) enum Step {
         to: u64,
     },
     NameCluster(String),
-    /// Closes the storage cleanly and reopens it.
+    /// Closes the storage cleanly, which makes a snapshot, and reopens it.
     Reopen,
     /// Lets a day pass, in which rooms are written to packs, and packs with dead bytes are compacted.
     PassDay,
@@ -153,7 +153,7 @@ impl State {
         self.log = self.logs_within(step).pop().unwrap_or_else(|| self.log.clone());
         match step {
             Step::Commit { to } => self.applied = Some(*to),
-            Step::BuildSnapshot => self.snapshot = self.applied,
+            Step::BuildSnapshot | Step::Reopen => self.snapshot = self.applied,
             Step::InstallSnapshot { index, .. } => (self.applied, self.snapshot) = (Some(*index), Some(*index)),
             Step::NameCluster(cluster) => self.cluster = Some(cluster.clone()),
             _ => {}

@@ -68,8 +68,12 @@ impl Promises {
         match step {
             // Commits and purges become durable with the next write.
             Step::Commit { .. } | Step::Purge { .. } | Step::PassDay => {}
-            Step::Vote { .. } | Step::Append { .. } | Step::Truncate { .. } | Step::Reopen => {
+            Step::Vote { .. } | Step::Append { .. } | Step::Truncate { .. } => {
                 self.log.certain = self.log.states.len() - 1;
+            }
+            Step::Reopen => {
+                self.log.certain = self.log.states.len() - 1;
+                self.snapshot.certain = self.snapshot.states.len() - 1;
             }
             Step::BuildSnapshot | Step::InstallSnapshot { .. } => {
                 self.snapshot.certain = self.snapshot.states.len() - 1;
