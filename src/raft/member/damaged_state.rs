@@ -8,7 +8,7 @@ use std::{fs::File, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 use tracing::error;
 
-use super::{parts::RaftNodeError, run::Bound};
+use super::{bound::Bound, parts::RaftNodeError};
 use crate::{
     model::NodeId,
     quic::ClusterId,

@@ -4,6 +4,7 @@
 //! used from any thread.
 
 mod admission;
+mod bound;
 mod damaged_state;
 mod duplicates;
 pub(in crate::raft) mod elections;

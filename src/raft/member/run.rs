@@ -13,6 +13,7 @@ use tracing::{debug, error, info, warn};
 
 use super::{
     admission::{self, Admission},
+    bound::Bound,
     damaged_state,
     duplicates::Duplicates,
     elections::Elections,
@@ -26,29 +27,22 @@ use super::{
 use crate::{
     adapter::EventHub,
     model::NodeId,
-    quic::{ClusterId, Endpoint, Identity},
+    quic::{ClusterId, Endpoint},
     raft::{
         config::RaftConfig,
         heartbeats::Heartbeats,
         learners::Learners,
         membership::{
             Membership,
-            bootstrap::{decide::Own, discovery::Discovery, run::Bootstrapper},
+            bootstrap::{discovery::Discovery, run::Bootstrapper},
             departure::Departure,
             leadership::Leadership,
             monitor::MemberMonitor,
             plan::VoterSettings,
         },
         peers::{links::Links, network::NetworkFactory},
-        storage::{
-            RaftHandle, Storage,
-            binding::{Binding, RecordFile},
-            file_check::FileCheck,
-            rejection::Rejection,
-            state::restore::is_state_damaged,
-        },
+        storage::{RaftHandle, Storage, file_check::FileCheck, rejection::Rejection, state::restore::is_state_damaged},
         timing::Timing,
-        types::{Member, NodeNumber},
     },
     util::{task::boxed, threads},
 };
@@ -74,48 +68,6 @@ pub(in crate::raft) async fn run(
             // The caller has given up, so there is no handle to stop this node.
             Err(_) => running.close().await,
         },
-    }
-}
-
-/// The parts created before Raft starts: the socket, and the record of which cluster this node belongs to.
-pub(super) struct Bound {
-    pub(super) record: Arc<RecordFile>,
-    pub(super) endpoint: Endpoint,
-    pub(super) own: Own,
-    pub(super) address: std::net::SocketAddr,
-}
-
-impl Bound {
-    /// `shown` is the node id that the others see.
-    pub(super) fn new(
-        config: &RaftConfig,
-        node: NodeNumber,
-        shown: NodeId,
-        former: Option<&Rejection>,
-    ) -> Result<Self, RaftNodeError> {
-        let binding = |source| RaftNodeError::Binding { path: config.data_dir.clone(), source };
-        let record = Arc::new(RecordFile::open(&config.data_dir, node).map_err(binding)?);
-        if let Binding::Left { cluster_id } = record.binding() {
-            return Err(RaftNodeError::Left { cluster_id, path: config.data_dir.clone() });
-        }
-        if let Some(&Rejection { cluster_id, .. }) = former {
-            // After discarding an outdated data directory, rejoin the same cluster instead of creating a second one.
-            record
-                .update(|now| (*now == Binding::Fresh).then_some(Binding::Joining { cluster_id }))
-                .map_err(binding)?;
-        }
-        let cluster_id = record.binding().firm_cluster_id();
-        let identity = Identity::new(shown, config.server_id.clone(), cluster_id);
-        let endpoint = match &config.machine {
-            None => Endpoint::bind(config.listen, identity, &config.security)?,
-            Some(machine) => Endpoint::on(machine.socket(config.listen), identity, &config.security)?,
-        };
-        let address = endpoint.local_addr().map_err(binding)?;
-        let advertised = config.advertise.clone().unwrap_or_else(|| address.to_string());
-        let expect = config.expected_nodes(&advertised)?;
-        let member = Member { addr: advertised, server_id: config.server_id.to_string() };
-        let own = Own { node, member, expect };
-        Ok(Self { record, endpoint, own, address })
     }
 }
 

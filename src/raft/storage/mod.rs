@@ -13,6 +13,7 @@
 //! ```
 
 pub(in crate::raft) mod binding;
+mod closed_database;
 mod data_dir;
 mod database;
 pub(in crate::raft) mod disk;

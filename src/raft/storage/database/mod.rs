@@ -13,10 +13,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use serde::{Deserialize, Serialize};
-
-use self::{open::Contents, pairs::Pair};
+use self::pairs::Pair;
 use super::{
+    closed_database::{Checksum, Contents, Database, Name},
     data_dir::DataDir,
     error::{StorageError, damaged},
     files::{create_folder_durably, remove_durably, sync_folder},
@@ -28,26 +27,6 @@ pub(in crate::raft) const FOLDER: &str = "sled";
 /// sled's file hardly ever shrinks. It has about twice the size of its contents when new, and later a little over three.
 const SIZE_FACTOR_MAX: u64 = 4;
 const EMPTY_BYTES_MAX: u64 = 2 * 1024 * 1024;
-
-/// The name of a database. No name is used twice, since the threads of a deleted one may still open files by path.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Name([u8; 8]);
-
-/// A closed database.
-#[derive(Debug, Serialize, Deserialize)]
-pub(in crate::raft) struct Database {
-    pub(super) name: Name,
-    files: Vec<Checksum>,
-    contents: Contents,
-}
-
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Checksum {
-    /// Within the database's directory.
-    file: PathBuf,
-    length: u64,
-    crc32: u32,
-}
 
 impl Name {
     pub(super) fn new() -> Self {

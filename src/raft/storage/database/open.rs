@@ -7,13 +7,12 @@ use std::{
     path::Path,
 };
 
-use serde::{Deserialize, Serialize};
 use sled::Db;
 
 use super::pairs::{Pair, Reader};
 use crate::{
     platform::allocator,
-    raft::storage::{data_dir::DataDir, snapshots::format::TakeItem},
+    raft::storage::{closed_database::Contents, data_dir::DataDir, snapshots::format::TakeItem},
     util::open_files::shortage,
 };
 
@@ -23,13 +22,6 @@ const CACHE_BYTES: u64 = 4 * 1024 * 1024;
 const STEP_BYTES: usize = 256 * 1024;
 /// What sled writes for them at most.
 const STEP_SPACE: u64 = 8 * STEP_BYTES as u64;
-
-/// A summary of all pairs, in any order.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Contents {
-    pub(super) bytes: u64,
-    checksum: u32,
-}
 
 impl Contents {
     fn add(&mut self, key: &[u8], value: &[u8]) {

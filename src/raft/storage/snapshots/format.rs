@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     codec,
     model::RoomId,
-    raft::{storage::database::Database, types::SnapshotMeta},
+    raft::{storage::closed_database::Database, types::SnapshotMeta},
     registry::Record,
 };
 

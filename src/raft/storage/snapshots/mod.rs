@@ -29,9 +29,10 @@ use self::{
     paced_file::PacedFile,
 };
 use super::{
+    closed_database::{Database, Name},
     data_dir::{DataDir, RESERVE_BYTES},
     database::{
-        self, Database, Name,
+        self,
         pairs::{self, Locations},
     },
     error::StorageError,
