@@ -58,7 +58,7 @@ s={number:++this.#lastNumber,at:e,sentCount:t,uploadSeconds:a,isCheck:r};return 
 s.number}onPacket(){this.#hasReceived=!0,this.#downloadSeconds=0}onBusy({bytes:e=0,receiving:t}){this.#downloadSeconds=Math.ceil(e/8192),t&&this.#restart()}onReply(e,t){
 let i=this.#unanswered.find(a=>a.number===t);if((!i||i.isCheck||this.#pending.length)&&this.onPacket(),!i)return 0;this.#unanswered=this.#unanswered.filter(a=>a.number>
 i.number),this.ping=e-i.at;let r=i.isCheck&&this.#pending.shift();return r&&(this.#checkedCount=r.sentCount),r===i&&(this.clockPing=this.ping),i.sentCount}#restart(){this.age=0,
-this.#hasReceived=!1}},PACKET={request:0,response:1,error:2,message:3,step:8,heartbeat:9},STEP_TYPE="$step",BINARY=Symbol("binary"),HANDSHAKE=0,CLOSE_TOO_LARGE=1009,Link=class{heartbeat=new Heartbeat;hasOpened=!1;messageBytesMax=1/0;isSilent=!1;hasRejectedPacket=!1;hasLeft=!1;onEcho;unconfirmed=[];error;#addresses;#socket;#label;#timeoutMs;#sentCount=0;#lastId=HANDSHAKE;#requests=new Map;#ticker;#lap=stopwatch();#backlog=[];#onMessage;#onClose;constructor({
+this.#hasReceived=!1}},PACKET={request:0,response:1,error:2,message:3,step:8,heartbeat:9},STEP_TYPE="$step",BINARY=Symbol("binary"),LEAVE_TIMEOUT_MS=3e3,HANDSHAKE=0,CLOSE_TOO_LARGE=1009,Link=class{heartbeat=new Heartbeat;hasOpened=!1;messageBytesMax=1/0;isSilent=!1;hasRejectedPacket=!1;hasLeft=!1;onEcho;unconfirmed=[];error;#addresses;#socket;#label;#timeoutMs;#sentCount=0;#lastId=HANDSHAKE;#requests=new Map;#ticker;#lap=stopwatch();#backlog=[];#onMessage;#onClose;constructor({
 Socket:e,attemptMs:t,addresses:i},r){this.url=r,this.#addresses=i,this.#label=withoutQuery(r),this.#timeoutMs=t;let a=this.#socket=openSocket(e,r);links.add(this),watchPageCache(),
 a.binaryType="arraybuffer",a.onopen=()=>{if(this.error)return a.close();this.hasOpened=!0,this.#requests.get(HANDSHAKE)?.resolve(this),this.#startTicker()},a.onmessage=({data:s})=>{try{
 this.#read(s)}catch($){this.close(`${this.#label} sent an unreadable packet: ${$.message}`)}},a.onerror=s=>{this.close(`the connection to ${this.#label} failed${s?.message?`: ${s.
@@ -80,24 +80,25 @@ clearInterval(this.#ticker),this.#lap=stopwatch(),this.#ticker=setInterval(()=>t
 #sentCount:0,Math.floor(this.#lap()/1e3));(e==="check"||e==="periodic")&&this.#sendHeartbeat(e==="check"),e==="silent"&&(this.isSilent=!0,this.close(`${this.#label} has\
  been silent for ${this.heartbeat.age} s`))}#sendHeartbeat(e){let t=this.heartbeat.onSent(preciseNow(),this.#sentCount,totalLength(this.unconfirmed),e);this.#socket.send(`[${PACKET.
 heartbeat},${t}]`)}};function totalLength(e){return e.reduce((t,{length:i})=>t+i,0)}function openSocket(e,t){try{return new e(t)}catch(i){let{name:r,message:a}=i,s=r==="SecurityError"&&t.startsWith("w\
-s:")?" (an https: page needs wss:)":"",$=`cannot connect to ${t}${s}: ${a}`;throw new BlockedAddressError("INVALID_REQUEST",$.split(t).join(withoutQuery(t)))}}var Moments=class{#isPairAnnounced=!1;#held;observe(e){
-e==="$both"&&(this.#isPairAnnounced=!0),e==="$restored"&&this.reset()}reset(){this.#isPairAnnounced=!1,this.#held=void 0}receive(e,t){let i=this.#held?[this.#held]:
-[],r=this.#isPairAnnounced&&!e;this.reset(),r?this.#held=t:i.push(t);for(let a of i.map(s=>s()))a()}};async function probeOtherServer(e,t){let i=e.addresses.ordered().find(a=>a!==t)??t;
-e.addresses.onFailed(i);let r;try{return r=new Link(e,i),await r.opened,(await r.request("CheckServer",{})).ready?i:void 0}catch{return}finally{r?.close()}}var NumberedSends=class{#lastNumber=0;#kept=[];get lastNumber(){
-return this.#lastNumber}withNumber(e){return`${e.slice(0,-1)},${this.#lastNumber+1}]`}keep(e){this.#kept.push({number:++this.#lastNumber,packet:e})}acknowledge(e,t){let i=this.
-#forget(e),[r,a]=[0,0];for(let{packet:s}of this.#kept.slice().reverse())a+=s.length,(r<t||r<4e3&&a<=8388608)&&r++;return i.concat(this.giveUp(r))}onSeated(e){let{handled:t}=e;return typeof t==
-"number"&&t<=this.#lastNumber?this.#forget(e):(this.#lastNumber=t??this.#lastNumber,this.giveUp())}repeat(e){this.#kept=this.#kept.filter(({packet:t,number:i})=>e(
-t,i))}giveUp(e=0){return this.#kept.splice(0,this.#kept.length-e).map(({packet:t})=>t)}#forget({handled:e,uncertain:[t,i]=[0,0]}){let r=({number:s})=>s>=t&&s<=i,a=this.#kept.
-filter(r).map(({packet:s})=>s);return this.#kept=this.#kept.filter(s=>s.number>(e??0)&&!r(s)),a}};function decodeUtf8(e,t,i){if(i-t>4096&&globalThis.TextDecoder)return new globalThis.TextDecoder(
-"utf-8",{ignoreBOM:!0}).decode(e.subarray(t,i));let r="";for(let a=t;a<i;){let s=[];for(;a<i&&s.length<4096;){let $=e[a++],n=$<128?0:$<224?1:$<240?2:3,o=n?$&63>>n:$;for(;n--;)o=o<<6|e[a++]&63;s.push(o)}
-r+=String.fromCodePoint(...s)}return r}function utf8Length(e){let t=0;for(let i=0;i<e.length;i++){let r=e.charCodeAt(i),a=r>=55296&&r<57344;t+=r<128?1:r<2048||a?2:3}return t}var REQUEST="$request",QUEUED_MAX=200,
-QUEUED_KIB_MAX=64,Outbox=class{#queue=[];#numbered=new NumberedSends;#isCounted=!1;#hasReportedOverflow=!1;#reportLimit;constructor(e){this.#reportLimit=
-e}send(e,t){if(e.type===STEP_TYPE)return t?.sendStep(e.data)??!1;let i=toJson([PACKET.message,"RoomMessage",e]);return t?this.#sendFirst(i,e.type,t):this.#enqueue(i)}resume(e,t,i){let r=this.
-#numbered.onSeated(e);if(!t)return r;this.#isCounted=e.handled!==void 0,this.#numbered.repeat((s,$)=>(i($),this.#transmit(s,t)));let a=this.lastNumber;for(let s of this.
-drain())i(++a),this.#sendFirst(s,toMessages([s])[0].type,t);return r}acknowledge(e,t){return this.#numbered.acknowledge(e,t.unconfirmed.length)}onClosed({unconfirmed:e,hasLeft:t,hasRejectedPacket:i}){
-let r=this.#isCounted;if(this.#isCounted=!1,!r)return e;let a=this.#numbered.giveUp(t||i?0:600);return t?e:a}get lastNumber(){return this.#numbered.lastNumber}get position(){
-return this.lastNumber+this.#queue.length}giveUp(){return this.#numbered.giveUp()}drain(){return this.#hasReportedOverflow=!1,this.#queue.splice(0)}#sendFirst(e,t,i){
-if(!this.#isCounted||t===REQUEST)return this.#transmit(e,i);let r=this.#numbered.withNumber(e),a=this.#transmit(r,i);return a&&this.#numbered.keep(r),a}#transmit(e,t){
+s:")?" (an https: page needs wss:)":"",$=`cannot connect to ${t}${s}: ${a}`;throw new BlockedAddressError("INVALID_REQUEST",$.split(t).join(withoutQuery(t)))}}function giveUpSeat(e){return e.request("\
+LeaveRoom",{cancels:!0},LEAVE_TIMEOUT_MS).catch(()=>{})}var Moments=class{#isPairAnnounced=!1;#held;observe(e){e==="$both"&&(this.#isPairAnnounced=!0),e==="$restored"&&this.reset()}reset(){
+this.#isPairAnnounced=!1,this.#held=void 0}receive(e,t){let i=this.#held?[this.#held]:[],r=this.#isPairAnnounced&&!e;this.reset(),r?this.#held=t:i.push(
+t);for(let a of i.map(s=>s()))a()}};async function probeOtherServer(e,t){let i=e.addresses.ordered().find(a=>a!==t)??t;e.addresses.onFailed(i);let r;try{return r=new Link(e,i),await r.opened,(await r.
+request("CheckServer",{})).ready?i:void 0}catch{return}finally{r?.close()}}var NumberedSends=class{#lastNumber=0;#kept=[];get lastNumber(){return this.#lastNumber}withNumber(e){
+return`${e.slice(0,-1)},${this.#lastNumber+1}]`}keep(e){this.#kept.push({number:++this.#lastNumber,packet:e})}acknowledge(e,t){let i=this.#forget(e),[r,a]=[0,0];for(let{
+packet:s}of this.#kept.slice().reverse())a+=s.length,(r<t||r<4e3&&a<=8388608)&&r++;return i.concat(this.giveUp(r))}onSeated(e){let{handled:t}=e;return typeof t=="number"&&t<=this.#lastNumber?
+this.#forget(e):(this.#lastNumber=t??this.#lastNumber,this.giveUp())}repeat(e){this.#kept=this.#kept.filter(({packet:t,number:i})=>e(t,i))}giveUp(e=0){return this.
+#kept.splice(0,this.#kept.length-e).map(({packet:t})=>t)}#forget({handled:e,uncertain:[t,i]=[0,0]}){let r=({number:s})=>s>=t&&s<=i,a=this.#kept.filter(r).map(({packet:s})=>s);
+return this.#kept=this.#kept.filter(s=>s.number>(e??0)&&!r(s)),a}};function decodeUtf8(e,t,i){if(i-t>4096&&globalThis.TextDecoder)return new globalThis.TextDecoder("utf-8",{ignoreBOM:!0}).
+decode(e.subarray(t,i));let r="";for(let a=t;a<i;){let s=[];for(;a<i&&s.length<4096;){let $=e[a++],n=$<128?0:$<224?1:$<240?2:3,o=n?$&63>>n:$;for(;n--;)o=o<<6|e[a++]&63;s.push(o)}r+=String.fromCodePoint(
+...s)}return r}function utf8Length(e){let t=0;for(let i=0;i<e.length;i++){let r=e.charCodeAt(i),a=r>=55296&&r<57344;t+=r<128?1:r<2048||a?2:3}return t}var REQUEST="$request",QUEUED_MAX=200,QUEUED_KIB_MAX=64,
+Outbox=class{#queue=[];#numbered=new NumberedSends;#isCounted=!1;#hasReportedOverflow=!1;#reportLimit;constructor(e){this.#reportLimit=e}send(e,t){if(e.
+type===STEP_TYPE)return t?.sendStep(e.data)??!1;let i=toJson([PACKET.message,"RoomMessage",e]);return t?this.#sendFirst(i,e.type,t):this.#enqueue(i)}resume(e,t,i){let r=this.#numbered.
+onSeated(e);if(!t)return r;this.#isCounted=e.handled!==void 0,this.#numbered.repeat((s,$)=>(i($),this.#transmit(s,t)));let a=this.lastNumber;for(let s of this.drain())i(++a),this.
+#sendFirst(s,toMessages([s])[0].type,t);return r}acknowledge(e,t){return this.#numbered.acknowledge(e,t.unconfirmed.length)}onClosed({unconfirmed:e,hasLeft:t,hasRejectedPacket:i}){let r=this.
+#isCounted;if(this.#isCounted=!1,!r)return e;let a=this.#numbered.giveUp(t||i?0:600);return t?e:a}get lastNumber(){return this.#numbered.lastNumber}get position(){return this.
+lastNumber+this.#queue.length}giveUp(){return this.#numbered.giveUp()}drain(){return this.#hasReportedOverflow=!1,this.#queue.splice(0)}#sendFirst(e,t,i){if(!this.
+#isCounted||t===REQUEST)return this.#transmit(e,i);let r=this.#numbered.withNumber(e),a=this.#transmit(r,i);return a&&this.#numbered.keep(r),a}#transmit(e,t){
 if(fits(e,t))return t.send(e),!0;let[{type:i}]=toMessages([e]);return this.#reportLimit(`"${i}" was not sent: it exceeds the server's message size limit of ${t.messageBytesMax} bytes`),!1}#enqueue(e){
 return this.#queue.length<QUEUED_MAX&&totalLength(this.#queue)+e.length<=QUEUED_KIB_MAX*1024?(this.#queue.push(e),!0):(this.#hasReportedOverflow||this.#reportLimit(
 `a message was not sent: the reconnect queue holds ${QUEUED_MAX} messages and ${QUEUED_KIB_MAX} KiB`),this.#hasReportedOverflow=!0,!1)}};function fits(e,{messageBytesMax:t}){return e.length*3<=
@@ -173,8 +174,8 @@ e/2)}#text(e){return decodeUtf8(this.#bytes,this.#at,this.#at+=e)}#number(e,t=!0
 i,Object.prototype)}function updated(e,{data:t,whole:i,patch:r=!1,nulls:a=[]},{freezeState:s}){let $=i?t:a.reduce(withNull,merged(e,t,r));return s?frozen($,e):$}function frozen(e,t){if(e===t||Object(e)!==
 e)return e;for(let i of Object.keys(e))frozen(e[i],t?.[i]);return Object.freeze(e)}function merged(e,t,i){if(Object(t)!==t||Array.isArray(t))return t;let r=Object(e)!==e||Array.isArray(e)?{}:{...e};for(let a in t)
 t[a]===null?delete r[a]:r[own(r,a)]=i?merged(r[a],t[a],!0):t[a];return r}function withNull(e,[t,...i]){return{...e,[t]:i.length?withNull(e[t],i):null}}function keepWritable(e,t,i=!0){for(let r of t){let a=e[r];
-Object.defineProperty(e,r,{get:()=>a,set(s){a=s},enumerable:i})}}var MEMORY=Symbol("memory"),GIVE_UP=Symbol("give up"),REPLACE=Symbol("replace"),RECONNECT_TIMEOUT_MS=6e4,HIDDEN_OUTAGE_MS=18e4,LEAVE_TIMEOUT_MS=3e3,
-LEAVE_RETRY_MS=250,SHORT_LIVED_MS=2e3,OWN_STATE_WAIT_MS=1e3,WAKE_EVENTS=["online","pageshow","visibilitychange"],Room=class{id="";playerId="";token="";state;own;#status="joining";#lastDetail;#config;#link;#hasEnded=!1;#ending;#isSeated=!1;#playerData;#search;#connectedAt=0;#relayedPast;#shortLivedCount=0;#tolerance=1;#leaving;#wantsToLeave=!1;#onEnd;#inbox;#rollbacks=new Rollbacks;#moments=new Moments;#seen=new SeenMessages;#deadlines=new Map;#outbox=new Outbox(
+Object.defineProperty(e,r,{get:()=>a,set(s){a=s},enumerable:i})}}var MEMORY=Symbol("memory"),GIVE_UP=Symbol("give up"),REPLACE=Symbol("replace"),RECONNECT_TIMEOUT_MS=6e4,HIDDEN_OUTAGE_MS=18e4,LEAVE_RETRY_MS=250,
+SHORT_LIVED_MS=2e3,OWN_STATE_WAIT_MS=1e3,WAKE_EVENTS=["online","pageshow","visibilitychange"],Room=class{id="";playerId="";token="";state;own;#status="joining";#lastDetail;#config;#link;#hasEnded=!1;#ending;#isSeated=!1;#playerData;#search;#connectedAt=0;#relayedPast;#shortLivedCount=0;#tolerance=1;#leaving;#wantsToLeave=!1;#onEnd;#inbox;#rollbacks=new Rollbacks;#moments=new Moments;#seen=new SeenMessages;#deadlines=new Map;#outbox=new Outbox(
 e=>this.#inbox.reportLimit(e));#requests=new Requests(()=>this.#linkToRoom);#statusHandlers=new Set;#stateHandlers=new Set;#ownHandlers=new Set;#tickHandlers=new Set;#settleFirstState=()=>{};#firstState=new Promise(
 e=>this.#settleFirstState=e);constructor(e){this.#config=e,this.#inbox=new Inbox(e.keepMessages),keepWritable(this,["id","playerId","token"]),keepWritable(this,["state","own"],
 !e.freezeState)}static async enter(e,t,{onEnd:i,urls:r=e.addresses.ordered(),signal:a,kept:s}){throwIfAborted(a);let $=new this(e);$.#onEnd=i,$.#playerData=t.input.playerData,$.#seen=
@@ -187,12 +188,12 @@ return this.#hasEnded?void 0:this.#link}timeLeft(e){let t=this.#deadlines.get(e)
 "left"&&this.#outbox.send({type:typeName(e),data:t},this.#linkToRoom)}async request(e,t,i={}){if(checkData(t,typeof i=="object"?[]:[i]),this.#leaving||this.#status==="l\
 eft")throw failure("UNAVAILABLE",`"${e}" was not sent: the player has left the room`);if(!this.token)throw new RoomraftError("INVALID_REQUEST",`"${e}" was not sent: spectators cannot make requests`);return this.
 #requests.request(typeName(e),t,i.timeoutMs??this.#config.timeoutMs,this.#outbox.position)}onMessage(e,t){return this.#inbox.on(e,t)}onBinary(e){return this.#inbox.
-on(BINARY,e)}onStatus(e){let t=this.#lastDetail;return this.#status==="left"&&defer(()=>this.#statusHandlers.has(e)&&notify([e],"left",t)),subscribe(this.#statusHandlers,
-e)}onState(e){return this.state!==void 0&&defer(()=>notify([e],this.state,this.state)),subscribe(this.#stateHandlers,e)}onOwn(e){return this.own!==void 0&&defer(()=>notify([e],this.own)),subscribe(
-this.#ownHandlers,e)}onTick(e){return subscribe(this.#tickHandlers,e)}onRollback(e){return subscribe(this.#rollbacks.handlers,e)}leave(){return this.#leaving??=this.#leave(),
-this.#leaving}async #leave(){this.#wantsToLeave=!0,this.#onEnd?.(this.id),this.#requests.isIdle||await this.#requests.untilIdle();for(let e=LEAVE_TIMEOUT_MS;this.
-#link&&e>0;e-=LEAVE_RETRY_MS){let t=await this.#link.request("LeaveRoom",{},e).catch(i=>i);if(isTemporary(t)||(this.#isSeated=!1),t?.code!=="RATE_LIMITED")break;await new Promise(
-i=>setTimeout(i,LEAVE_RETRY_MS))}this.#finish()}async[GIVE_UP](){this.#link&&await giveUpSeat(this.#link),this.#finish()}[REPLACE](){this.#finish(removal(REPLACED))}async #awaitFirstState(){
+on(BINARY,e)}onStatus(e){return this.#status==="left"&&defer(()=>this.#statusHandlers.has(e)&&notify([e],"left",this.#lastDetail)),subscribe(this.#statusHandlers,e)}onState(e){
+return this.state!==void 0&&defer(()=>notify([e],this.state,this.state)),subscribe(this.#stateHandlers,e)}onOwn(e){return this.own!==void 0&&defer(()=>notify([e],this.own)),subscribe(this.#ownHandlers,
+e)}onTick(e){return subscribe(this.#tickHandlers,e)}onRollback(e){return subscribe(this.#rollbacks.handlers,e)}leave(){return this.#leaving??=this.#leave(),this.#leaving}async #leave(){
+this.#wantsToLeave=!0,this.#onEnd?.(this.id),this.#requests.isIdle||await this.#requests.untilIdle();for(let e=LEAVE_TIMEOUT_MS;this.#link&&e>0;e-=LEAVE_RETRY_MS){
+let t=await this.#link.request("LeaveRoom",{},e).catch(i=>i);if(isTemporary(t)||(this.#isSeated=!1),t?.code!=="RATE_LIMITED")break;await new Promise(i=>setTimeout(i,LEAVE_RETRY_MS))}this.
+#finish()}async[GIVE_UP](){this.#link&&await giveUpSeat(this.#link),this.#finish()}[REPLACE](){this.#finish(removal(REPLACED))}async #awaitFirstState(){
 let e=()=>this.#finish(failure("TIMEOUT","the room did not send its state")),t=countdown(this.#config.timeoutMs,e,()=>this.#link?.heartbeat.isTransferring),i=await this.#firstState;
 if(t(),i)throw i}#receive(e,t){if(this.#rollbacks.observe(e,t),this.#moments.observe(e),e===BINARY)this.#receiveBinary(t);else if(e==="RoomMessage")this.#receiveMessage(
 t);else if(e==="$recent"){this.#seen.catchUp(t,!this.token)&&this.#inbox.deliver(MISSED,{},!0);for(let i of t.messages??[])this.#receive("RoomMessage",{...i,late:i.type!==MISSED})}else if(e===
@@ -225,12 +226,12 @@ t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settl
 this.#setStatus("left",e,this.#disconnect().concat(this.#outbox.giveUp()),this.#outbox.drain())}}#disconnect(){let e=this.#link;return this.#link=
 void 0,this.#moments.reset(),e?.close(),e?this.#outbox.onClosed(e):[]}#setStatus(e,t,i=[],r=[]){this.#status=e,this.#lastDetail={error:t,uncertain:withoutRequests(
 toMessages(i)),unsent:toMessages(r)},notify(this.#statusHandlers,e,this.#lastDetail)}#abandon(){this.#search?.abandon(),this.#search=void 0,this.#link&&
-giveUpSeat(this.#link),this.#finish()}#wake=()=>{this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){return e.request("LeaveRoom",{cancels:!0},LEAVE_TIMEOUT_MS).
-catch(()=>{})}var PREFIX="roomraft kept ",TAB_KEY="roomraft tab",KEPT_MS=1440*60*1e3,ofPage,inMemory={};function keptSeats(e){return!ofPage&&e&&records()===inMemory&&warn("keepSeat needs a page with l\
-ocalStorage"),ofPage??=new KeptSeats}var KeptSeats=class{#page=`${Math.random()}`;#tab=attempt(()=>globalThis.sessionStorage.getItem(TAB_KEY))??this.#page;#playing=new Map;#lastTakenAt=0;#hasLock=!1;#unlock=()=>{};#givingUp;constructor(){
-globalThis.addEventListener?.("pagehide",()=>{attempt(()=>globalThis.sessionStorage.setItem(TAB_KEY,this.#tab)),this.#storeAll(!0),this.#unlock()}),globalThis.addEventListener?.(
-"pageshow",e=>e.persisted&&this.#open()),globalThis.addEventListener?.("storage",()=>this.#endTakenSeats()),this.#open()}async take({urls:e,book:t,login:i,ignoresUser:r,timeoutMs:a,
-call:s,options:$,resume:n,enter:o}){let{signal:h,newSeat:v,seatName:p,playerData:d}=$;if(h&&(await h).aborted)return o();let u=l=>JSON.stringify([e,l]),c=[s,{code:normalized(s.roomId??"")}].map(u),f=()=>stored().
+giveUpSeat(this.#link),this.#finish()}#wake=()=>{this.#search?.wake(),this.#link?.check()}},PREFIX="roomraft kept ",TAB_KEY="roomraft tab",KEPT_MS=1440*60*1e3,ofPage,
+inMemory={};function keptSeats(e){return!ofPage&&e&&records()===inMemory&&warn("keepSeat needs a page with localStorage"),ofPage??=new KeptSeats}var KeptSeats=class{#page=`${Math.random()}`;#tab=attempt(
+()=>globalThis.sessionStorage.getItem(TAB_KEY))??this.#page;#playing=new Map;#lastTakenAt=0;#hasLock=!1;#unlock=()=>{};#givingUp;constructor(){globalThis.
+addEventListener?.("pagehide",()=>{attempt(()=>globalThis.sessionStorage.setItem(TAB_KEY,this.#tab)),this.#storeAll(!0),this.#unlock()}),globalThis.addEventListener?.("pageshow",
+e=>e.persisted&&this.#open()),globalThis.addEventListener?.("storage",()=>this.#endTakenSeats()),this.#open()}async take({urls:e,book:t,login:i,ignoresUser:r,timeoutMs:a,call:s,
+options:$,resume:n,enter:o}){let{signal:h,newSeat:v,seatName:p,playerData:d}=$;if(h&&(await h).aborted)return o();let u=l=>JSON.stringify([e,l]),c=[s,{code:normalized(s.roomId??"")}].map(u),f=()=>stored().
 filter(l=>!this.#playing.has(l.token)&&c.some(D=>l.keys.includes(D))),m=hash(JSON.stringify(p?{seatName:p}:[d])),[w]=f().length?await Promise.all([heldLocks(),r||i.refresh(a)]):[],y=l=>l.isFree||
 l.hasLock&&w?.includes(PREFIX+l.page)===!1,b=f().filter(l=>!l.isLeft),k=b.find(l=>l.tab===this.#tab&&y(l)&&(r||l.user===i.user)),O=l=>l.user===i.user&&(l.user?!r:l.person===m),I=l=>p&&l.person===
 m&&(r||l.user===i.user),S=v?void 0:k??b.filter(l=>I(l)||O(l)&&y(l)).pop(),T=f().filter(l=>l.isLeft?l.page!==this.#page:v&&l.token===k?.token),A=S&&this.#resume(S,n);(v||T.length)&&await(this.

@@ -13,6 +13,7 @@ export const PACKET = { request: 0, response: 1, error: 2, message: 3, step: 8, 
 export const STEP_TYPE = "$step"
 /** The name under which binary messages are passed on. */
 export const BINARY = Symbol("binary")
+export const LEAVE_TIMEOUT_MS = 3_000
 /** The handshake is tracked like a request with this id. */
 const HANDSHAKE = 0
 const CLOSE_TOO_LARGE = 1009
@@ -244,4 +245,9 @@ function openSocket(Socket, url) {
     const text = `cannot connect to ${url}${hint}: ${message}`
     throw new BlockedAddressError("INVALID_REQUEST", text.split(url).join(withoutQuery(url)))
   }
+}
+
+/** @param {Link} link The server keeps a seat that the player had before its call. */
+export function giveUpSeat(link) {
+  return link.request("LeaveRoom", { cancels: true }, LEAVE_TIMEOUT_MS).catch(() => {})
 }
