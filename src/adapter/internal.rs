@@ -141,7 +141,7 @@ pub trait InternalRegistry: Send + Sync {
     async fn replace_token(&self, new: SeatConfirmation) -> AdapterResult<SeatGrant>;
     /// The data format, by a local read.
     async fn data_format(&self) -> AdapterResult<Format>;
-    /// Lists a room's seats, by a local read.
+    /// Lists a room's seats.
     async fn seats(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Vec<Seat>>;
     /// Reads a room's private record; `None` if there is no such room.
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>>;
