@@ -48,13 +48,17 @@ async fn publish(adapter: &Adapter, number: u64) {
 pub async fn restart_neither_repeats_nor_skips_silently(setup: &mut Setup) {
     const ONLINE: &str = "server:online";
     for has_crashed in [true, false] {
+        if has_crashed {
+            // Before the events: a new cluster makes a checkpoint soon after its start.
+            setup.prevent_checkpoints().await;
+        }
         let mut earlier = subscribe(&setup.adapters[0], ONLINE, None).await;
         register(&setup.adapters[1], "handled").await;
         register(&setup.adapters[1], "unhandled").await;
         let EventItem::Event(handled) = next(&mut earlier).await else { panic!("no event") };
         next(&mut earlier).await;
 
-        let adapter = setup.restart(has_crashed).await;
+        let adapter = setup.restart().await;
         let foreign = Some(Revision { index: 1 << 30, ordinal: 0 });
         let mut from_now = subscribe(&adapter, ONLINE, None).await;
         let resumed_early = subscribe(&adapter, ONLINE, handled.revision).await;

@@ -80,7 +80,7 @@ pub async fn concurrent_restores_get_the_same_room(setup: &mut Setup) {
     let former = setup.started(0).await;
     let room = changed_room(&former, 7).await;
     former.stop(true).await.unwrap();
-    setup.restart(false).await;
+    setup.restart().await;
     let manager = setup.started(0).await;
     let restored = try_join_all((0..5).map(|_| manager.restore_from_snapshot(room.id()))).await.unwrap();
     assert!(restored.iter().all(|room| room.epoch() == restored[0].epoch()));

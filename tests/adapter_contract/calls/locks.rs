@@ -36,8 +36,9 @@ pub async fn dropped_ban_never_lifts_the_earlier_one(setup: &mut Setup) {
 }
 
 pub async fn lock_outlives_a_restart_and_ends_on_a_quiet_cluster(setup: &mut Setup) {
+    setup.prevent_checkpoints().await;
     let token = setup.adapters[0].acquire_lock("payout", HOUR).await.unwrap().unwrap();
-    let adapter = setup.restart(true).await;
+    let adapter = setup.restart().await;
     adapter.connect().await.unwrap();
     assert_eq!(adapter.acquire_lock("payout", HOUR).await.unwrap(), None);
     let extended = Instant::now();

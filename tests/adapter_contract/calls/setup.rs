@@ -1,6 +1,6 @@
 //! Three adapters of one backend. The first can stall and restart.
 
-use std::{future::poll_fn, net::SocketAddr, pin::pin, sync::Arc, task::Poll, time::Duration};
+use std::{future::poll_fn, net::SocketAddr, path::PathBuf, pin::pin, sync::Arc, task::Poll, time::Duration};
 use test_support::wait::until;
 
 use futures_util::future::try_join_all;
@@ -93,18 +93,22 @@ impl Setup {
         try_join_all(self.adapters.iter().map(|adapter| adapter.disconnect())).await.unwrap();
     }
 
-    /// Replaces the first adapter by one that is not connected. After a crash, a Raft node replays its log.
-    pub async fn restart(&mut self, has_crashed: bool) -> Adapter {
-        // A directory in its place keeps the stop from making a checkpoint.
-        let obstacle = match &self.store {
-            Store::Raft { folder, .. } if has_crashed => Some(folder.path().join("n0/checkpoint.tmp")),
-            _ => None,
-        };
-        until("an obstacle", async || obstacle.iter().try_for_each(std::fs::create_dir)).await;
+    /// Keeps the first adapter from making a checkpoint until its restart, so that it then replays its log.
+    pub async fn prevent_checkpoints(&self) {
+        until("an obstacle", async || self.checkpoint_obstacle().iter().try_for_each(std::fs::create_dir)).await;
+    }
+
+    /// Replaces the first adapter by one that is not connected.
+    pub async fn restart(&mut self) -> Adapter {
         self.adapters[0].disconnect().await.unwrap();
-        obstacle.iter().try_for_each(std::fs::remove_dir).unwrap();
+        self.checkpoint_obstacle().iter().filter(|path| path.exists()).try_for_each(std::fs::remove_dir).unwrap();
         self.adapters[0] = self.store.adapter(0);
         Arc::clone(&self.adapters[0])
+    }
+
+    fn checkpoint_obstacle(&self) -> Option<PathBuf> {
+        let Store::Raft { folder, .. } = &self.store else { return None };
+        Some(folder.path().join("n0/checkpoint.tmp"))
     }
 
     pub fn set_stalled(&self, is_stalled: bool) {
