@@ -5,7 +5,11 @@ mod table;
 
 use std::time::Duration;
 
-use roomraft::{model::SeatRelease, room::JoinError};
+use roomraft::{
+    adapter::{Consistency, RegistryBackend},
+    model::SeatRelease,
+    room::JoinError,
+};
 use serde_json::json;
 use tokio::{sync::Semaphore, time::sleep};
 
@@ -96,4 +100,23 @@ async fn newcomer_is_refused_if_the_backend_has_lost_a_present_players_seat() {
 
     assert!(matches!(table.join("bob").await, Err(JoinError::Refused { .. })));
     assert_eq!(table.players(), ["ada"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn seat_that_only_a_stale_read_shows_gets_no_ending() {
+    let table = Table::new(2).await;
+    let ada = table.join("ada").await.expect("a seat");
+    table.panic(&ada).await;
+    let bob = table.join("bob").await.expect("a seat");
+    let seat_id = table.room().player(&bob.guest.id).expect("a player").seat_id();
+    let registry = async || table.flaky.view(Consistency::Linearizable).await.expect("a registry");
+    let with_bob = registry().await;
+    table.leave(bob).await;
+    table.flaky.stale.get_or_init(|| with_bob);
+    table.room().dispose("over");
+    sleep(Duration::from_secs(5)).await;
+
+    let keys: Vec<_> = registry().await.records().map(|it| String::from_utf8_lossy(&it.key).into_owned()).collect();
+    let endings: Vec<_> = keys.iter().filter(|key| key.ends_with(".reason")).collect();
+    assert_eq!(endings.len(), 1, "only Ada is away, and not {seat_id:?}: {keys:?}");
 }
