@@ -3,13 +3,14 @@
 use std::{sync::Arc, time::Duration};
 
 use roomraft::{
-    adapter::{AdapterError, Consistency, carry_over},
+    adapter::{AdapterError, Consistency, RegistryBackend, carry_over},
     internals::{KeyEntry, internal_registry},
     model::{
         NewRoom, NewServer, RoomQuery, RoomSnapshot, RoomState, RoomTypeSpec, RoomUpdate, ServerEpoch, ServerStatus,
         ServerUpdate,
     },
     prelude::*,
+    registry::Operation,
 };
 use test_support::{
     ports::free_address,
@@ -78,6 +79,24 @@ async fn another_room_with_the_same_id_is_reported_and_kept() {
     let conflict = carry_over(&old, &new).await.expect_err("a conflict").to_string();
     assert!(conflict.contains("table-1: the new backend has another room"), "{conflict}");
     assert_eq!(new.load_snapshot(&other.room_id).await.expect("memory"), Some(other));
+}
+
+#[tokio::test(start_paused = true)]
+async fn state_keeps_the_order_of_its_keys() {
+    let (old, new) = (MemoryAdapter::default(), MemoryAdapter::default());
+    old.connect().await.expect("memory");
+    new.connect().await.expect("memory");
+    let (server, snapshot) = running_room(&old).await;
+    let (room_id, state) = (&snapshot.room_id, r#"{"zoe":1,"ada":2}"#);
+    let room = old.room(room_id, Consistency::Local).await.expect("memory").expect("a room").room_epoch();
+    let bytes = json!(RoomSnapshot { version: 2, ..snapshot.clone() }).to_string().replace(r#""kept""#, state).into();
+    old.propose(Operation::SaveSnapshot { room: room.clone(), version: 2, bytes, ttl_ms: 0 }).await.expect("saved");
+    let parked = RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() };
+    old.update_room(&room, parked).await.expect("its owner");
+    drain(&old, &server).await;
+    carry_over(&old, &new).await.expect("a copy");
+    let copy = new.snapshot_bytes(room_id).await.expect("memory").expect("a snapshot");
+    assert!(String::from_utf8_lossy(&copy).contains(state), "{copy:?}");
 }
 
 #[tokio::test(start_paused = true)]

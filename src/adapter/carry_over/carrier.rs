@@ -7,8 +7,8 @@ use tokio::time::{MissedTickBehavior, interval};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, Creator, DistributedAdapter, RawSnapshot},
     model::{
-        NewRoom, NewServer, RoomClaim, RoomPhase, RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomTypeSpec,
-        RoomUpdate, SavedLogins, ServerEpoch, ServerId, ServerRegistration,
+        NewRoom, NewServer, RoomClaim, RoomPhase, RoomRegistration, RoomState, RoomType, RoomTypeSpec, RoomUpdate,
+        SavedLogins, ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{CarriedDetails, KeyEntry, Rejection, RoomDetails, SleepRule, StoredCall},
     util::{crash_point::crash_point, gather::Gather, task::try_join_all},
@@ -90,7 +90,7 @@ impl<'a> Carrier<'a> {
         &self,
         room: &RoomRegistration,
         details: Option<&RoomDetails>,
-        snapshot: &RoomSnapshot,
+        snapshot: &RawSnapshot,
     ) -> AdapterResult<()> {
         match self.to.room(&room.room_id, Consistency::Linearizable).await? {
             Some(present) if present.snapshot_version.is_some() => return Ok(()),
@@ -118,7 +118,7 @@ impl<'a> Carrier<'a> {
             registry.carry_details(&copy, carried).await?;
         }
         // Only the game knows whether the room may expire, and says so with its next save.
-        let saved = RawSnapshot { stays: true, ..RawSnapshot::of(snapshot)? };
+        let saved = RawSnapshot { stays: true, ..snapshot.clone() };
         self.to.save_raw(copy.epoch, &saved, &SavedLogins::default()).await?;
         crash_point("carry_over::saved").await;
         if let RoomPhase::Asleep(sleep) = room.phase() {

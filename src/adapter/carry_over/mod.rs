@@ -75,6 +75,6 @@ pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapt
 }
 
 async fn read(from: &dyn DistributedAdapter, room_id: &RoomId) -> AdapterResult<SavedRoom> {
-    let snapshot = from.load_snapshot(room_id).await?.ok_or_else(|| Rejection::SnapshotMissing(room_id.clone()))?;
+    let (snapshot, _) = from.load_raw(room_id).await?.ok_or_else(|| Rejection::SnapshotMissing(room_id.clone()))?;
     Ok((snapshot, from.room_details(room_id, Consistency::Local).await?))
 }

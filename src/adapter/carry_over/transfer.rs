@@ -11,7 +11,7 @@ use futures_util::{StreamExt, stream::BoxStream};
 use super::{carrier::Carrier, inventory::Inventory};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, RawSnapshot},
-    model::{RoomId, RoomRegistration, RoomSnapshot},
+    model::{RoomId, RoomRegistration},
     registry::{Rejection, RoomDetails},
     util::gather::Gather,
 };
@@ -33,7 +33,7 @@ pub(crate) enum Fate {
 }
 
 /// What a room has besides its public record.
-pub(crate) type SavedRoom = (RoomSnapshot, Option<RoomDetails>);
+pub(crate) type SavedRoom = (RawSnapshot, Option<RoomDetails>);
 /// Reads each room that has a snapshot from the old backend.
 pub(crate) type SavedRooms<'a> = BoxStream<'a, (RoomId, AdapterResult<SavedRoom>)>;
 
@@ -109,10 +109,11 @@ impl Transfer<'_> {
     ) -> AdapterResult<Fate> {
         // Check the snapshot's size without the players' logins, which are not copied: sessions do not survive the
         // move.
-        let bytes = RawSnapshot::of(&snapshot)?.encoded_bytes();
+        let bytes = snapshot.encoded_bytes();
         if bytes > self.bytes_max {
             return Ok(Fate::Failed(format!("its snapshot has {bytes} bytes: raise --room-snapshot-bytes-max")));
         }
+        let parsed = snapshot.parse()?;
         let room_id = &room.room_id;
         let [begun, done] = ["begun", "done"]
             .map(|step| format!("move-to-redis:{step}:{}:{}:{room_id}", room.created_at, snapshot.version));
@@ -120,10 +121,7 @@ impl Transfer<'_> {
         if self.has(&done).await? {
             return Ok(if present.is_some() { Fate::Present } else { Fate::Ended });
         }
-        if present.is_some()
-            && !self.has(&begun).await?
-            && self.target.load_snapshot(room_id).await?.as_ref() != Some(&snapshot)
-        {
+        if present.is_some() && !self.has(&begun).await? && self.target.load_snapshot(room_id).await? != Some(parsed) {
             let problem = "the new backend has another room, or another version, with this id: `roomraft dispose` it \
                            there to replace it";
             return Ok(Fate::Failed(problem.to_owned()));

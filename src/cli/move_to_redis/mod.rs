@@ -19,8 +19,7 @@ use super::{
 };
 use crate::{
     adapter::{
-        AdapterError, Consistency, DistributedAdapter, Inventory, MemoryAdapter, ROOMS_IN_FLIGHT, Transfer,
-        decode_snapshot,
+        AdapterError, Consistency, DistributedAdapter, Inventory, MemoryAdapter, ROOMS_IN_FLIGHT, RawSnapshot, Transfer,
     },
     clock::Clock,
     manager::operators::BAN_PREFIX,
@@ -106,8 +105,8 @@ async fn copy(
     let (sender, mut snapshots) = mpsc::channel(ROOMS_IN_FLIGHT);
     let reader = tokio::task::spawn_blocking(move || send_backup_snapshots(&backup, &sender));
     let saved = stream::poll_fn(move |context| snapshots.poll_recv(context)).map(|(room_id, bytes)| {
-        let saved =
-            decode_snapshot(&room_id, &bytes).map(|snapshot| (snapshot, registry.room_details(&room_id).cloned()));
+        let saved = RawSnapshot::decode(&room_id, &bytes)
+            .map(|(snapshot, _)| (snapshot, registry.room_details(&room_id).cloned()));
         (room_id, saved)
     });
     let carrier_id = (!dry_run).then_some(CARRIER_SERVER);
