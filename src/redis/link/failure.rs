@@ -15,7 +15,7 @@ pub(in crate::redis) struct Failure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::redis) enum FailureKind {
     /// The credentials, the permissions or the kind of server are wrong.
-    Denied,
+    Denied(Denial),
     /// Redis rejects writes, and a quick retry will not help. Nothing was changed.
     Refused,
     /// Redis is busy or unreachable. Nothing was changed, and the call can be retried.
@@ -24,6 +24,15 @@ pub(in crate::redis) enum FailureKind {
     Lost,
     /// The error indicates a bug in roomraft or damaged data.
     Broken,
+}
+
+/// The denials that callers tell apart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::redis) enum Denial {
+    Credentials,
+    Permission,
+    CertificateName,
+    Other,
 }
 
 /// A known cause of failure, recognised by the error message. The error kind cannot be used, because it is lost when
@@ -35,45 +44,41 @@ struct Cause {
     advice: &'static str,
 }
 
-const WRONG_CREDENTIALS: &str = "Redis refuses the user or password";
-const NO_PERMISSION: &str = "the Redis user lacks a permission";
-const NAME_MISMATCH: &str = "Redis's certificate is for another name";
-
 /// Known causes. The first match wins.
 const CAUSES: &[Cause] = &[
     Cause {
         patterns: &["not valid for name", "NotValidForName"],
-        kind: FailureKind::Denied,
-        summary: NAME_MISMATCH,
+        kind: FailureKind::Denied(Denial::CertificateName),
+        summary: "Redis's certificate is for another name",
         advice: "connect by a name that it contains",
     },
     Cause {
         patterns: &["certificate expired", "certificate not valid yet"],
-        kind: FailureKind::Denied,
+        kind: FailureKind::Denied(Denial::Other),
         summary: "Redis's certificate is not valid at this time",
         advice: "renew it, or correct this machine's clock",
     },
     Cause {
         patterns: &["invalid peer certificate"],
-        kind: FailureKind::Denied,
+        kind: FailureKind::Denied(Denial::Other),
         summary: "Redis's certificate is not trusted",
         advice: "give the certificate of the authority that signed it",
     },
     Cause {
         patterns: &["cluster support disabled"],
-        kind: FailureKind::Denied,
+        kind: FailureKind::Denied(Denial::Other),
         summary: "these Redis URLs are not of a Redis Cluster",
         advice: "give one URL for a single server",
     },
     Cause {
         patterns: &["DB index is out of range", "SELECT is not allowed", "unknown command 'SELECT'"],
-        kind: FailureKind::Denied,
+        kind: FailureKind::Denied(Denial::Other),
         summary: "this Redis does not have the database of the URL",
         advice: "remove the number from the URL's end, and separate registries by their prefix",
     },
     Cause {
         patterns: &["running in protected mode"],
-        kind: FailureKind::Denied,
+        kind: FailureKind::Denied(Denial::Other),
         summary: "Redis is in protected mode, and accepts only local connections",
         advice: "set a password on it (requirepass), and write redis://:PASSWORD@HOST:PORT",
     },
@@ -86,25 +91,25 @@ const CAUSES: &[Cause] = &[
             "invalid username-password",
             "without any password configured",
         ],
-        kind: FailureKind::Denied,
-        summary: WRONG_CREDENTIALS,
+        kind: FailureKind::Denied(Denial::Credentials),
+        summary: "Redis refuses the user or password",
         advice: "set the right ones in the URL or the variables",
     },
     Cause {
         patterns: &["NoPerm", "NOPERM", "The user executing the script", "ACL failure in script"],
-        kind: FailureKind::Denied,
-        summary: NO_PERMISSION,
+        kind: FailureKind::Denied(Denial::Permission),
+        summary: "the Redis user lacks a permission",
         advice: "allow the command in its ACL, with all keys and channels of the prefix",
     },
     Cause {
         patterns: &["unexpected symbol near '#'"],
-        kind: FailureKind::Denied,
+        kind: FailureKind::Denied(Denial::Other),
         summary: "this Redis is too old for scripts with flags",
         advice: "use Redis 7 or later, or Valkey",
     },
     Cause {
         patterns: &["undeclared key", "passed using the KEYS array"],
-        kind: FailureKind::Denied,
+        kind: FailureKind::Denied(Denial::Other),
         summary: "this server forbids scripts to use keys that they do not declare",
         advice: "turn that check off, or use Redis or Valkey",
     },
@@ -156,10 +161,10 @@ impl Failure {
     /// Classifies a connect error, which cannot have changed any data.
     pub(in crate::redis) fn of_connecting(error: &RedisError) -> Self {
         if error.kind() == ErrorKind::InvalidClientConfig {
-            return Self::new(FailureKind::Denied, format!("Redis cannot be used as configured: {error}"));
+            return Self::denied(format!("Redis cannot be used as configured: {error}"));
         }
         let failure = Self::of(error);
-        let kind = if failure.is_denied() { FailureKind::Denied } else { FailureKind::Temporary };
+        let kind = if failure.is_denied() { failure.kind } else { FailureKind::Temporary };
         Self { kind, ..failure }
     }
 
@@ -184,6 +189,10 @@ impl Failure {
         Self::new(FailureKind::Temporary, "no connection to Redis in time".to_owned())
     }
 
+    pub(super) fn denied(problem: String) -> Self {
+        Self::new(FailureKind::Denied(Denial::Other), problem)
+    }
+
     pub(in crate::redis) fn new(kind: FailureKind, problem: String) -> Self {
         Self { kind, problem }
     }
@@ -193,19 +202,19 @@ impl Failure {
     }
 
     pub(super) fn is_unauthorized(&self) -> bool {
-        self.problem.starts_with(WRONG_CREDENTIALS) || self.lacks_permission()
+        matches!(self.kind, FailureKind::Denied(Denial::Credentials | Denial::Permission))
     }
 
     pub(super) fn lacks_permission(&self) -> bool {
-        self.problem.starts_with(NO_PERMISSION)
+        self.kind == FailureKind::Denied(Denial::Permission)
     }
 
     pub(super) fn is_name_mismatch(&self) -> bool {
-        self.problem.starts_with(NAME_MISMATCH)
+        self.kind == FailureKind::Denied(Denial::CertificateName)
     }
 
     pub(in crate::redis) fn is_denied(&self) -> bool {
-        self.kind == FailureKind::Denied
+        matches!(self.kind, FailureKind::Denied(_))
     }
 
     pub(in crate::redis) fn problem(&self) -> &str {
@@ -216,7 +225,7 @@ impl Failure {
     pub(in crate::redis) fn into_error(self, unknown: bool) -> AdapterError {
         match self.kind {
             _ if unknown => AdapterError::Timeout(self.problem),
-            FailureKind::Denied => AdapterError::Startup(self.problem),
+            FailureKind::Denied(_) => AdapterError::Startup(self.problem),
             FailureKind::Refused | FailureKind::Temporary => AdapterError::Unavailable(self.problem),
             FailureKind::Lost => AdapterError::Timeout(self.problem),
             FailureKind::Broken => AdapterError::Damaged(self.problem),

@@ -235,7 +235,7 @@ impl Link {
             };
             self.inner.access.note_trouble();
             unknown |= failure.kind == FailureKind::Lost;
-            let hopeless = matches!(failure.kind, FailureKind::Denied | FailureKind::Refused | FailureKind::Broken);
+            let hopeless = matches!(failure.kind, FailureKind::Denied(_) | FailureKind::Refused | FailureKind::Broken);
             let forbidden = unknown && matches!(repeat, Repeat::Never);
             if failure.kind == FailureKind::Refused {
                 // Log here: lease renewal still works while Redis is full, so the problem could go unnoticed.
@@ -266,7 +266,7 @@ impl Link {
         let answer = timeout_at(end, present.connection.clone().send(request)).await;
         answer.unwrap_or_else(|_| Err(no_response())).map_err(|error| {
             let failure = Failure::of(&error);
-            if matches!(failure.kind, FailureKind::Lost | FailureKind::Temporary | FailureKind::Denied) {
+            if matches!(failure.kind, FailureKind::Lost | FailureKind::Temporary | FailureKind::Denied(_)) {
                 shared.discard(&present);
             }
             failure

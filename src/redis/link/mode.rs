@@ -4,10 +4,7 @@ use std::collections::HashMap;
 
 use redis::{Cmd, FromRedisValue, RedisConnectionInfo, Value, aio::MultiplexedConnection};
 
-use super::{
-    access::Access,
-    failure::{Failure, FailureKind},
-};
+use super::{access::Access, failure::Failure};
 
 /// Whether the server is a Redis Cluster node. Returns `false` if the mode is unknown, and an error for a Sentinel.
 pub(super) async fn is_cluster_node(connection: &mut MultiplexedConnection) -> Result<bool, Failure> {
@@ -20,7 +17,7 @@ pub(super) async fn is_cluster_node(connection: &mut MultiplexedConnection) -> R
     let mode = hello.get("mode").and_then(|mode| String::from_redis_value_ref(mode).ok()).unwrap_or_default();
     if mode == "sentinel" {
         let problem = "the Redis URL is that of a Sentinel: append ?sentinel_master=NAME with the name of its master";
-        return Err(Failure::new(FailureKind::Denied, problem.to_owned()));
+        return Err(Failure::denied(problem.to_owned()));
     }
     Ok(mode == "cluster")
 }

@@ -19,7 +19,7 @@ use tokio::{
 use super::{
     access::{Access, announced_address},
     connection::SharedConnection,
-    failure::{Failure, FailureKind},
+    failure::Failure,
 };
 use crate::{
     redis::options::{RedisOptions, sentinel_masters},
@@ -197,7 +197,7 @@ fn failure_of(error: &RedisError, name: &str) -> Failure {
     } else {
         return Failure::of_connecting(error);
     };
-    Failure::new(FailureKind::Denied, problem)
+    Failure::denied(problem)
 }
 
 #[cfg(test)]
