@@ -18,10 +18,12 @@ pub use crate::raft::internals::*;
 pub use crate::redis::growth::raise::{MovedRooms, raise_shards};
 pub use crate::{
     adapter::{
+        backend::{
+            internal::InternalRegistry,
+            node::{BackendMember, BackendNode},
+        },
         death_report::DeathReport,
-        internal::InternalRegistry,
         lost_room::{LostRoom, Recovery},
-        node::{BackendMember, BackendNode},
     },
     health::ProblemKind,
     model::{
@@ -61,7 +63,7 @@ pub use crate::{
 
 /// Returns the internal calls of the backend behind any wrappers.
 pub fn internal_registry(adapter: &dyn crate::adapter::DistributedAdapter) -> Option<&dyn InternalRegistry> {
-    adapter.internal()
+    Some(adapter.extras()?.registry)
 }
 
 /// Parks a new or an existing room with `snapshot`, as `roomraft import` does.

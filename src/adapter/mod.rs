@@ -6,26 +6,22 @@
 //!
 #![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
-mod backend;
+pub(crate) mod backend;
 mod carry_over;
 pub(crate) mod death_report;
 mod error;
 mod event_ring;
 mod events;
-pub(crate) mod internal;
 mod leases;
 pub(crate) mod lost_room;
 mod memory;
-pub(crate) mod node;
 mod outcome;
 mod raw_snapshot;
 mod recipients;
 mod registry_adapter;
 mod registry_backend;
 mod registry_calls;
-mod remote;
 mod retry;
-mod sharded;
 mod store_status;
 mod transform;
 
@@ -33,24 +29,24 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 
 use async_trait::async_trait;
 
+pub use backend::internal::Extras;
+pub(crate) use backend::internal::{BackendParts, ClaimDetails, InternalRegistry};
+pub(crate) use backend::node::{BackendMember, BackendNode, ClockRequest};
+pub(crate) use backend::remote::{CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList};
+pub(crate) use backend::sharded::ShardedRegistry;
 pub(crate) use backend::{Backend, Creator};
 pub use carry_over::{CarriedOver, carry_over};
 pub(crate) use carry_over::{Fate, Inventory, ROOMS_IN_FLIGHT, Transfer};
 pub(crate) use death_report::{DeathReport, REPORT_LIFETIME, WITNESSED, WITNESSES, witnessed_end};
 pub use error::AdapterError;
 pub use events::{EventFilter, EventHub, EventItem, EventStream};
-pub use internal::Extras;
-pub(crate) use internal::{ClaimDetails, InternalRegistry};
 pub(crate) use leases::LeaseTable;
 pub(crate) use lost_room::{LeaseGap, LostRoom, Recovery, RunOrigin};
 pub use memory::{MemoryAdapter, MemoryOptions};
-pub(crate) use node::{BackendMember, BackendNode, ClockRequest};
 pub(crate) use raw_snapshot::{RawSnapshot, SnapshotContent, decode_snapshot, decode_with_order};
 pub(crate) use recipients::{Recipient, Recipients, owner_of};
 pub use registry_backend::{RegistryBackend, SnapshotTerms};
-pub(crate) use remote::{CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList};
 pub(crate) use retry::{Pauses, Retryable, retry, retry_for};
-pub(crate) use sharded::ShardedRegistry;
 pub(crate) use store_status::StoreStatus;
 pub(crate) use transform::SnapshotCodec;
 pub use transform::SnapshotTransform;

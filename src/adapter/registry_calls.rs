@@ -1,6 +1,6 @@
 //! The [`InternalRegistry`] of all backends that run a [`Registry`].
 
-use std::{any::Any, collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -8,15 +8,15 @@ use rand::seq::SliceRandom;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    AdapterError, AdapterResult, BackendNode, ClaimDetails, Consistency, DistributedAdapter, InternalRegistry,
-    RawSnapshot, RegistryBackend, SnapshotCodec, outcome,
+    AdapterError, AdapterResult, BackendNode, BackendParts, ClaimDetails, Consistency, DistributedAdapter,
+    InternalRegistry, RawSnapshot, RegistryBackend, SnapshotCodec, outcome,
 };
 use crate::{
     clock::{Clock, millis},
     model::{
-        DistributedEvent, Epoch, NewRoom, NodeId, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomFilter, RoomId,
-        RoomQuery, RoomRegistration, RoomType, SavedLogins, Seat, SeatConfirmation, SeatGrant, SeatId, ServerEpoch,
-        ServerId, ServerRegistration, ServerStatus, Sleep,
+        DistributedEvent, Epoch, NewRoom, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomFilter, RoomId, RoomQuery,
+        RoomRegistration, RoomType, SavedLogins, Seat, SeatConfirmation, SeatGrant, SeatId, ServerEpoch, ServerId,
+        ServerRegistration, ServerStatus, Sleep,
     },
     registry::{
         BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, Format,
@@ -59,12 +59,23 @@ fn with_wall_time(backend: &impl RegistryBackend, mut stored: StoredCall) -> Sto
     stored
 }
 
-#[async_trait]
-impl<B: RegistryBackend> InternalRegistry for B {
+impl<B: RegistryBackend> BackendParts for B {
     fn backend_node(&self) -> Option<&dyn BackendNode> {
         self.roomraft_node()
     }
 
+    fn backend_clock(&self) -> &Clock {
+        self.clock()
+    }
+
+    fn codec(&self) -> SnapshotCodec<'_> {
+        let bytes_max = self.snapshot_terms().bytes_max.min(SNAPSHOT_BYTES_MAX);
+        SnapshotCodec { bytes_max, transform: self.snapshot_transform() }
+    }
+}
+
+#[async_trait]
+impl<B: RegistryBackend> InternalRegistry for B {
     fn display_time_ms(&self, stamp_ms: u64) -> u64 {
         self.wall_ms_of(stamp_ms)
     }
@@ -179,10 +190,6 @@ impl<B: RegistryBackend> InternalRegistry for B {
         Ok(registry.ending(room_id, name, self.now_ms(registry.now_ms())))
     }
 
-    fn backend_clock(&self) -> &Clock {
-        self.clock()
-    }
-
     async fn needs_sleep_rule(&self, room_type: &RoomType, consistency: Consistency) -> AdapterResult<bool> {
         self.look(consistency, |registry| registry.needs_sleep_rule(room_type)).await
     }
@@ -193,10 +200,6 @@ impl<B: RegistryBackend> InternalRegistry for B {
 
     fn outlives_process(&self) -> bool {
         self.is_durable()
-    }
-
-    fn node(&self) -> NodeId {
-        self.node_id()
     }
 
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
@@ -230,10 +233,6 @@ impl<B: RegistryBackend> InternalRegistry for B {
         let servers = registry.servers().filter(|server| server.status != ServerStatus::Offline);
         let address_of = |node_id| members.iter().find(|member| member.node_id == node_id)?.unreached_at.clone();
         Ok(servers.filter_map(|server| Some((server.server_epoch(), address_of(server.node_id)?))).collect())
-    }
-
-    fn as_any(&self) -> &dyn Any {
-        self
     }
 
     async fn claim_details(&self, room: &RoomEpoch) -> AdapterResult<Option<ClaimDetails>> {
@@ -309,10 +308,6 @@ impl<B: RegistryBackend> InternalRegistry for B {
         self.look(Consistency::Local, list).await
     }
 
-    async fn note_seat(&self, _: &PlayerId, _: &RoomId) -> AdapterResult<()> {
-        Ok(())
-    }
-
     async fn replace_token(&self, new: SeatConfirmation) -> AdapterResult<SeatGrant> {
         outcome::seat(propose(self, InternalOperation::ReplaceToken(new)).await?)
     }
@@ -342,11 +337,6 @@ impl<B: RegistryBackend> InternalRegistry for B {
 
     async fn load_json(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
         self.snapshot_bytes(room_id).await?.map(|stored| self.codec().decode(room_id, stored)).transpose()
-    }
-
-    fn codec(&self) -> SnapshotCodec<'_> {
-        let bytes_max = self.snapshot_terms().bytes_max.min(SNAPSHOT_BYTES_MAX);
-        SnapshotCodec { bytes_max, transform: self.snapshot_transform() }
     }
 
     async fn register_unused_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration> {

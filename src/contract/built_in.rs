@@ -61,7 +61,7 @@ pub(super) async fn only_a_due_timer_wakes_a_sleeping_room(cluster: &Cluster) {
 
 pub(super) async fn last_calls_are_stored_only_with_the_removal(cluster: &Cluster) {
     let (owner, room) = saved_room(cluster).await;
-    let [registry, other] = [&owner.handle, cluster.any()].map(|handle| handle.internal().unwrap());
+    let [registry, other] = [&owner.handle, cluster.any()];
     let service = RoomId::new(cluster.name("service")).unwrap();
     assert_eq!(registry.list_calls(&service, false, 9).await.unwrap(), []);
     let calls = |name: &str| {
@@ -88,9 +88,7 @@ pub(super) async fn last_calls_are_stored_only_with_the_removal(cluster: &Cluste
 pub(super) async fn a_sleeping_room_expires_with_its_snapshot(cluster: &Cluster) {
     let (owner, room) = saved_room(cluster).await;
     owner.handle.put_to_sleep(&room.room_epoch(), 1, Sleep::new(None, Some(50))).await.unwrap();
-    if let Some(registry) = owner.handle.internal() {
-        let _ = registry.declare_sleep(&owner.epoch, &room.room_type, SleepRule::ExpireAfter(50)).await;
-    }
+    let _ = owner.handle.declare_sleep(&owner.epoch, &room.room_type, SleepRule::ExpireAfter(50)).await;
     until("the room expires", async || cluster.room(&room.room_id).await.map_or(Ok(()), |room| Err(room.state))).await;
     assert_eq!(cluster.any().load_snapshot(&room.room_id).await.unwrap(), None);
 }

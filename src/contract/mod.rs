@@ -142,7 +142,7 @@ async fn try_case(name: &str, backend: Backend) -> bool {
     };
     let whole = async {
         let cluster = Cluster::connect(backend).await;
-        if name.starts_with("built_in::") && cluster.handles()[0].internal().is_none() {
+        if name.starts_with("built_in::") && cluster.handles()[0].extras().is_none() {
             println!("{name} ... skipped: the adapter has no extras");
             cluster.stop().await;
             return false;

@@ -30,8 +30,6 @@ pub(crate) enum Begun<P, R> {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KeyError {
-    #[error("idempotency keys need a built-in backend, or a `RegistryBackend` with data format 10")]
-    Unsupported,
     #[error("there is no space for more idempotency keys")]
     Full,
     #[error("this Idempotency-Key was used for another call: give each call its own")]
@@ -68,9 +66,8 @@ impl DistributedRoomManager {
     }
 
     async fn store_key(&self, key: &CallKey, is_final: bool, content: Value) -> Result<(bool, Value), KeyError> {
-        let registry = self.adapter().internal().ok_or(KeyError::Unsupported)?;
         let entry = KeyEntry { is_final, text: json!((&key.fingerprint, content)).to_string().into() };
-        let stored = registry.store_key(&key.hash, entry).await.map_err(|error| match error {
+        let stored = self.adapter().store_key(&key.hash, entry).await.map_err(|error| match error {
             AdapterError::Rejected(Rejection::StoreFull) => {
                 log_limited!(error, "calls of the backend are refused, and requests of scripts wait: their idempotency keys need a larger quota");
                 KeyError::Full

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::local_server::LocalServer;
 use crate::{
-    adapter::{BackendNode, InternalRegistry},
+    adapter::BackendNode,
     clock::{Clock, ClockReading, TOLERANCE_MS, millis},
     health::{HealthProblem, ProblemGuard, ProblemKind},
 };
@@ -50,9 +50,8 @@ impl ClockCheck {
     }
 
     async fn compare(&mut self) {
-        let Some(registry) = self.local.adapter.internal() else { return };
         let clock = &self.local.options.clock;
-        let Some(poll) = Poll::take(registry, clock).await else { return };
+        let Some(poll) = Poll::take(self.local.adapter.node(), clock).await else { return };
         if let Some(agreed_ms) = poll.agreed_ms() {
             clock.anchor(agreed_ms, poll.at);
         }
@@ -107,12 +106,11 @@ struct Poll {
 
 impl Poll {
     /// Collects readings until a majority agrees, so that a dead node causes no delay.
-    async fn take(registry: &dyn InternalRegistry, clock: &Clock) -> Option<Self> {
+    async fn take(node: &dyn BackendNode, clock: &Clock) -> Option<Self> {
         let at = clock.boot();
         let own = clock.reading()?;
         let deadline = Instant::now() + ANSWER_MAX;
-        let requests = registry.backend_node().map(BackendNode::read_other_clocks);
-        let mut answers: FuturesUnordered<_> = requests.into_iter().flatten().collect();
+        let mut answers: FuturesUnordered<_> = node.read_other_clocks().into_iter().collect();
         let mut poll = Self { at, own, others: Vec::new(), clocks: answers.len() + 1 };
         while poll.majority_ms().is_none()
             && let Ok(Some(answer)) = timeout_at(deadline, answers.next()).await

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ManagerOptions, OverloadPolicy, link::FailingLinks, refusal::refusal, room_types::RoomTypes};
 use crate::{
-    adapter::{AdapterError, AdapterResult, BackendNode, DistributedAdapter, Freshness, ServerList, retry_for},
+    adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, ServerList, retry_for},
     model::{Metadata, NewServer, ServerEpoch, ServerId, ServerLoad, ServerRegistration, ServerStatus, ServerUpdate},
     registry::Rejection,
     room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared},
@@ -182,7 +182,7 @@ impl LocalServer {
 
     /// Waits until the majority of the Raft nodes has stopped gracefully.
     pub(super) async fn majority_stopped(&self) {
-        while !self.adapter.backend_node().is_some_and(BackendNode::has_majority_stopped) {
+        while !self.adapter.node().has_majority_stopped() {
             tokio::time::sleep(STOP_POLL).await;
         }
     }

@@ -85,16 +85,6 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::{
-    call_key::{Begun, CallKey, KeyError},
-    groups::{matches::NewMatch, planned::GroupPlan},
-    hosting::match_watchers::StartedMatch,
-    public_address::is_host,
-    room_files::ImportOptions,
-    seed::Seed,
-    server_changes::{ServerChange, ServerChanges},
-    weak::WeakManager,
-};
 use self::{
     events::Events,
     groups::Groups,
@@ -106,45 +96,56 @@ use self::{
     placement::Placement,
     room_types::RoomTypes,
 };
+use crate::{
+    adapter::{AdapterResult, Consistency, DistributedAdapter},
+    health::Health,
+    model::{PlayerId, RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
+    room::{
+        Hostable, InvalidRoomType, RoomConfig, RoomHandle,
+        admission::ADMISSIONS_MAX,
+        faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
+        migration::LeftToOthers,
+        peers::Peers,
+        requests::Dispatcher,
+        reserved::check_message_type,
+        services::Caller,
+        shared::{
+            Shared,
+            departures::Departures,
+            disconnect_log::DisconnectLog,
+            early_saves::EarlySaves,
+            failed_admissions::FailedAdmissions,
+            last_saves::LastSaves,
+            lease_deadline::LeaseDeadline,
+            lost_rooms::LostRooms,
+            registry_permits::RegistryPermits,
+            restore_queue::RestoreQueue,
+            script_types::ScriptTypes,
+            seat_releases::{ReleaseWriter, SeatReleases},
+            seated::Sessions,
+            snapshot_groups::SnapshotGroups,
+            tally::RoomTally,
+            tick_slots::TickSlots,
+        },
+        waker::Waker,
+        work::ServerWork,
+    },
+};
+
+pub(crate) use self::{
+    call_key::{Begun, CallKey, KeyError},
+    groups::{matches::NewMatch, planned::GroupPlan},
+    hosting::match_watchers::StartedMatch,
+    public_address::is_host,
+    room_files::ImportOptions,
+    seed::Seed,
+    server_changes::{ServerChange, ServerChanges},
+    weak::WeakManager,
+};
 pub use self::{
     operators::{OrderError, RoomOrder},
     options::ManagerOptions,
     overload_policy::OverloadPolicy,
-};
-use crate::room::{
-    Hostable, InvalidRoomType, RoomConfig, RoomHandle,
-    admission::ADMISSIONS_MAX,
-    faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
-    migration::LeftToOthers,
-    peers::Peers,
-    requests::Dispatcher,
-    reserved::check_message_type,
-    services::Caller,
-    shared::{
-        Shared,
-        departures::Departures,
-        disconnect_log::DisconnectLog,
-        early_saves::EarlySaves,
-        failed_admissions::FailedAdmissions,
-        last_saves::LastSaves,
-        lease_deadline::LeaseDeadline,
-        lost_rooms::LostRooms,
-        registry_permits::RegistryPermits,
-        restore_queue::RestoreQueue,
-        script_types::ScriptTypes,
-        seat_releases::{ReleaseWriter, SeatReleases},
-        seated::Sessions,
-        snapshot_groups::SnapshotGroups,
-        tally::RoomTally,
-        tick_slots::TickSlots,
-    },
-    waker::Waker,
-    work::ServerWork,
-};
-use crate::{
-    adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry},
-    health::Health,
-    model::{PlayerId, RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
 };
 
 /// How long a room waits for its background work before it is parked, and a server before it stops.
@@ -179,7 +180,7 @@ impl DistributedRoomManager {
     pub fn new(adapter: Arc<dyn DistributedAdapter>, options: ManagerOptions) -> Self {
         let mut options = options.normalised();
         // The backend wakes rooms for their timers, so both must use the time that the cluster has agreed on.
-        let agreed = adapter.internal().map(InternalRegistry::backend_clock);
+        let agreed = adapter.shared_clock();
         if let Some(clock) = agreed.filter(|clock| clock.reading().is_some() && options.clock.is_real()) {
             options.clock = clock.clone();
         }
@@ -208,7 +209,7 @@ impl DistributedRoomManager {
             restore_queue: RestoreQueue::default(),
             script_types: ScriptTypes::default(),
             restarts: Restarts::default(),
-            lost_rooms: LostRooms::new(adapter.data_dir()),
+            lost_rooms: LostRooms::new(adapter.node().data_dir()),
             panic_reports: PanicReports::default(),
             disconnect_log: DisconnectLog::default(),
             admissions: Arc::new(tokio::sync::Semaphore::new(ADMISSIONS_MAX)),

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::local_server::LocalServer;
 use crate::{
-    adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry},
+    adapter::{AdapterResult, Consistency, DistributedAdapter},
     model::{RoomQuery, RoomRegistration, RoomState},
 };
 
@@ -17,14 +17,13 @@ const PERIOD: Duration = Duration::from_secs(2);
 
 /// Searches once.
 pub(super) async fn retry_old_failures(local: Arc<LocalServer>) {
-    let Some(registry) = local.adapter.internal() else { return };
-    while retry_all(&*local.adapter, registry).await.is_err_and(|error| error.is_temporary()) {
+    while retry_all(&*local.adapter).await.is_err_and(|error| error.is_temporary()) {
         sleep(PERIOD).await;
     }
 }
 
-async fn retry_all(adapter: &dyn DistributedAdapter, registry: &dyn InternalRegistry) -> AdapterResult<()> {
-    let mut surveys = registry.survey().await?;
+async fn retry_all(adapter: &dyn DistributedAdapter) -> AdapterResult<()> {
+    let mut surveys = adapter.survey().await?;
     surveys.retain(|survey| survey.failed.count > 0);
     surveys.dedup_by(|one, other| one.room_type == other.room_type);
     for survey in surveys {
@@ -34,7 +33,7 @@ async fn retry_all(adapter: &dyn DistributedAdapter, registry: &dyn InternalRegi
         let mut rooms = adapter.rooms(&query, Consistency::Local).await?;
         rooms.retain(has_failed);
         for room in rooms {
-            let details = registry.room_details(&room.room_id, Consistency::Linearizable).await?;
+            let details = adapter.room_details(&room.room_id, Consistency::Linearizable).await?;
             let details = details.filter(|details| details.backoff.pause_ms == 0);
             if details.is_some_and(|details| room.state == RoomState::Parked || details.probation.is_none()) {
                 adapter.retry_room(&room.room_id).await?;

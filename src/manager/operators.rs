@@ -129,8 +129,8 @@ impl DistributedRoomManager {
     /// Disposes of an ownerless room without running it.
     async fn dispose_ownerless(&self, record: RoomRegistration, reason: &str) -> AdapterResult<()> {
         let adapter = self.adapter();
-        if let Some(registry) = adapter.internal() {
-            return registry.dispose_ownerless(&record.room_epoch(), reason).await;
+        if adapter.extras().is_some() {
+            return adapter.dispose_ownerless(&record.room_epoch(), reason).await;
         }
         let claimant = self
             .server_epoch()

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::local_server::LocalServer;
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, InternalRegistry},
+    adapter::{AdapterError, AdapterResult, Consistency},
     model::{RoomType, ServerEpoch},
     registry::SleepRule,
     util::task::join_all,
@@ -22,27 +22,26 @@ const REPEAT: Duration = Duration::from_mins(1);
 
 /// Fails if a type sleeps, the backend would lose its rooms, and none has slept there before.
 pub(super) async fn refuse_unsafe_sleep(local: &LocalServer) -> AdapterResult<()> {
-    let Some(registry) = local.adapter.internal() else { return Ok(()) };
-    let Some(objection) = registry.objection_to_sleep().await? else { return Ok(()) };
+    let Some(objection) = local.adapter.objection_to_sleep().await? else { return Ok(()) };
     let sleeps =
         |name: &RoomType| local.types.definition(name).is_some_and(|of| of.sleep_rule() != SleepRule::StayAwake);
     let sleeping: Vec<_> = local.types.specs().into_keys().filter(sleeps).collect();
-    let has_slept = join_all(sleeping.iter().map(|name| registry.needs_sleep_rule(name, Consistency::Linearizable)));
+    let has_slept =
+        join_all(sleeping.iter().map(|name| local.adapter.needs_sleep_rule(name, Consistency::Linearizable)));
     // A shard that is down must not keep a running deployment from restarting.
     let is_new = has_slept.await.iter().all(|answer| matches!(answer, Ok(false)));
     let refused = sleeping.first().filter(|_| is_new);
     refused.map_or(Ok(()), |name| Err(AdapterError::Startup(format!("room type {}: {objection}", name.defined()))))
 }
 
-/// Keeps this server's rules declared. Returns only if the adapter cannot store them.
+/// Keeps this server's rules declared.
 pub(super) async fn keep_declared(local: Arc<LocalServer>) {
-    let Some(registry) = local.adapter.internal() else { return };
     let mut registrations = local.registered.subscribe();
     loop {
         let server = registrations.borrow_and_update().clone();
         let declare = async {
             match server {
-                Some(server) => Declarer { local: &local, registry, server }.run().await,
+                Some(server) => Declarer { local: &local, server }.run().await,
                 None => std::future::pending().await,
             }
         };
@@ -57,7 +56,6 @@ pub(super) async fn keep_declared(local: Arc<LocalServer>) {
 /// Declares the rules of one registration.
 struct Declarer<'a> {
     local: &'a LocalServer,
-    registry: &'a dyn InternalRegistry,
     server: ServerEpoch,
 }
 
@@ -95,7 +93,7 @@ impl Declarer<'_> {
         let is_remote = self.local.adapter.is_remote();
         let consistency = if is_remote && before.is_none() { Consistency::Linearizable } else { Consistency::Local };
         let is_needed = definition.is_known_to_sleep() || matches!(before, Some(Progress::Declared(..)));
-        if !is_needed && !self.registry.needs_sleep_rule(room_type, consistency).await? {
+        if !is_needed && !self.local.adapter.needs_sleep_rule(room_type, consistency).await? {
             return Ok(Progress::NotNeeded);
         }
         let rule = definition.sleep_rule();
@@ -105,7 +103,7 @@ impl Declarer<'_> {
         {
             return Ok(Progress::Declared(rule, at));
         }
-        self.registry.declare_sleep(&self.server, room_type, rule).await?;
+        self.local.adapter.declare_sleep(&self.server, room_type, rule).await?;
         Ok(Progress::Declared(rule, Instant::now()))
     }
 }

@@ -93,7 +93,7 @@ impl DistributedRoomManager {
         local.spawn_until_stopped(keep_declared(Arc::clone(local)));
         local.spawn_until_stopped(retry_old_failures(Arc::clone(local)));
         // Other backends leave files only when the process stops.
-        if local.adapter.shards().is_some() || local.shared.lost_rooms.had_folder_at_start {
+        if local.adapter.is_remote() || local.shared.lost_rooms.had_folder_at_start {
             let shared = Arc::clone(&local.shared);
             local.spawn_until_stopped(async move { shared.lost_rooms.keep_counting().await });
         }

@@ -138,7 +138,7 @@ impl DistributedRoomManager {
         if graceful {
             self.parts.hosting.abort_rooms().await;
         } else {
-            if self.adapter().store_status().is_some_and(|store| store.quota_warning().is_some()) {
+            if self.adapter().node().store_status().is_some_and(|store| store.quota_warning().is_some()) {
                 // Only a draining server may save beyond the quota.
                 local.announce_draining().await;
             }

@@ -46,13 +46,15 @@ pub(super) fn watch_link(local: &Arc<LocalServer>, link: Link, address: &str, di
 pub(super) async fn watch_members(local: Arc<LocalServer>) {
     loop {
         sleep(MEMBER_CHECK).await;
-        for (server, address) in local.adapter.unreached_servers().await {
+        for (server, address) in local.adapter.unreached_servers().await.unwrap_or_default() {
             let adapter = Arc::clone(&local.adapter);
             let link = Link { server: server.clone(), port: Port::Raft };
             let dial_fails: DialFails = Box::new(move || {
                 let adapter = Arc::clone(&adapter);
                 let server = server.clone();
-                Box::pin(async move { adapter.unreached_servers().await.iter().any(|(other, _)| *other == server) })
+                Box::pin(async move {
+                    adapter.unreached_servers().await.unwrap_or_default().iter().any(|(other, _)| *other == server)
+                })
             });
             watch_link(&local, link, &address, dial_fails);
         }

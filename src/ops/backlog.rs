@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{OpsState, failure};
 use crate::{
-    adapter::{AdapterResult, InternalRegistry},
+    adapter::AdapterResult,
     model::RoomId,
     registry::{CALL_PAGE, CallChange, Rejection, StoredCall},
     room::{ServiceRequest, requests::durable},
@@ -48,7 +48,7 @@ impl Selection<'_> {
 
 /// `GET /services`.
 pub(super) async fn services(State(state): State<OpsState>) -> Response {
-    match async { registry(&state)?.backlogs().await }.await {
+    match state.manager.adapter().backlogs().await {
         Ok(services) => Json(json!({ "services": services })).into_response(),
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
     }
@@ -56,7 +56,7 @@ pub(super) async fn services(State(state): State<OpsState>) -> Response {
 
 /// Lists the requests that are due first.
 pub(super) async fn first(state: &OpsState, service: &str) -> AdapterResult<Value> {
-    let registry = registry(state)?;
+    let registry = state.manager.adapter();
     let service = RoomId::new(service)?;
     let mut lists = json!({});
     for (name, failed) in [("waiting", false), ("failed", true)] {
@@ -67,7 +67,7 @@ pub(super) async fn first(state: &OpsState, service: &str) -> AdapterResult<Valu
 
 /// Lists about a page of requests, and in `next` the value of `after` for the following ones.
 pub(super) async fn page(state: &OpsState, selection: &Selection<'_>, after: &str) -> AdapterResult<Value> {
-    let registry = registry(state)?;
+    let registry = state.manager.adapter();
     let service = RoomId::new(selection.service)?;
     let mut requests = Vec::new();
     let mut next = Some(Position::parse(after, selection.states())?);
@@ -101,7 +101,7 @@ async fn change_all(
     selection: &Selection<'_>,
     change: &(dyn Fn(&StoredCall) -> (CallChange, Option<StoredCall>) + Sync),
 ) -> AdapterResult<usize> {
-    let registry = registry(state)?;
+    let registry = state.manager.adapter();
     let service = RoomId::new(selection.service)?;
     // A retried request may fail again at once, and so be found twice.
     let mut seen = BTreeSet::new();
@@ -163,12 +163,6 @@ impl Position {
 
 fn state_name(has_failed: bool) -> &'static str {
     if has_failed { "failed" } else { "waiting" }
-}
-
-fn registry(state: &OpsState) -> AdapterResult<&dyn InternalRegistry> {
-    let missing =
-        || Rejection::Invalid("this needs the memory, Raft or Redis backend, or a `RegistryBackend`".to_owned()).into();
-    state.manager.adapter().internal().ok_or_else(missing)
 }
 
 fn describe(stored: &StoredCall) -> Value {

@@ -126,7 +126,7 @@ async fn refresh_node(state: &OpsState) {
 }
 
 fn refresh_store(state: &OpsState) {
-    let Some(store) = state.manager.adapter().store_status() else { return };
+    let Some(store) = state.manager.adapter().node().store_status() else { return };
     set("roomraft_store_bytes", store.bytes);
     gauge!("roomraft_store_quota_bytes").set(store.quota_bytes.map_or(f64::INFINITY, float));
     if let Some(bytes) = store.disk_free_bytes {

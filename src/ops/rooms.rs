@@ -122,8 +122,8 @@ async fn look_up(
 }
 
 async fn ids_of_rooms(adapter: &Backend, player: Option<PlayerId>) -> AdapterResult<BTreeSet<RoomId>> {
-    let Some((registry, player_id)) = adapter.internal().zip(player) else { return Ok(BTreeSet::new()) };
-    Ok(registry.rooms_of_player(&player_id).await?.into_iter().collect())
+    let Some(player_id) = player else { return Ok(BTreeSet::new()) };
+    Ok(adapter.rooms_of_player(&player_id).await?.into_iter().collect())
 }
 
 /// Reads the rooms that match `query`, oldest first. Its type also matches the private, single and named rooms of that

@@ -118,7 +118,7 @@ pub(super) async fn status(
             })
             .collect(),
         players: Players { count: players, relayed: state.node.relayed_players() },
-        store: state.manager.adapter().store_status(),
+        store: state.manager.adapter().node().store_status(),
         registry_error,
     })
     .into_response()

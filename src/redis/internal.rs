@@ -1,6 +1,6 @@
 //! The internal calls of the Redis backend.
 
-use std::{any::Any, collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 
@@ -17,8 +17,8 @@ use super::{
 };
 use crate::{
     adapter::{
-        AdapterError, AdapterResult, BackendNode, ClaimDetails, ClockRequest, Consistency, Creator, DeathReport,
-        EventFilter, EventStream, Freshness, InternalRegistry, RawSnapshot, RemoteRegistry, ServerList,
+        AdapterError, AdapterResult, BackendNode, BackendParts, ClaimDetails, ClockRequest, Consistency, Creator,
+        DeathReport, EventFilter, EventStream, Freshness, InternalRegistry, RawSnapshot, RemoteRegistry, ServerList,
         ShardedRegistry, SnapshotCodec,
     },
     clock::{Clock, ClockReading},
@@ -98,17 +98,12 @@ impl BackendNode for Core {
 }
 
 impl RemoteRegistry for Core {
-    fn own_events(&self) -> AdapterResult<EventStream> {
-        let hub = &self.inbox.own.hub;
-        if hub.is_closed() { Err(AdapterError::Disconnected) } else { Ok(hub.subscribe(EventFilter::All, None)) }
+    fn own_node(&self) -> Option<NodeId> {
+        Some(self.options.node_id)
     }
 
     fn comparison_interval(&self) -> Duration {
         self.census().comparison_interval()
-    }
-
-    fn server_count(&self) -> u32 {
-        self.census().servers
     }
 
     fn failed_requests(&self) -> u64 {
@@ -122,7 +117,20 @@ impl RemoteRegistry for Core {
 
     boxed!(
         Core,
-        async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
+        async fn note_seat(&self, player_id: &PlayerId, room_id: &RoomId) -> AdapterResult<()> {
+            self.note_shard(player_id, room_id).await
+        },
+        async fn objection_to_sleep(&self) -> AdapterResult<Option<String>> {
+            self.missing_append_only_file().await
+        },
+        async fn own_events(&self) -> AdapterResult<EventStream> {
+            let hub = &self.inbox.own.hub;
+            if hub.is_closed() { Err(AdapterError::Disconnected) } else { Ok(hub.subscribe(EventFilter::All, None)) }
+        },
+        async fn server_count(&self) -> AdapterResult<u32> {
+            Ok(self.census().servers)
+        },
+        async fn server_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
             self.routing_list(freshness).await
         },
         async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>> {
@@ -131,27 +139,7 @@ impl RemoteRegistry for Core {
     );
 }
 
-impl InternalRegistry for Core {
-    fn backend_clock(&self) -> &Clock {
-        &self.options.clock
-    }
-
-    fn sharded(&self) -> Option<&dyn ShardedRegistry> {
-        Some(self)
-    }
-
-    fn outlives_process(&self) -> bool {
-        true
-    }
-
-    fn node(&self) -> NodeId {
-        self.options.node_id
-    }
-
-    fn as_any(&self) -> &dyn Any {
-        self
-    }
-
+impl BackendParts for Core {
     fn backend_node(&self) -> Option<&dyn BackendNode> {
         Some(self)
     }
@@ -160,13 +148,40 @@ impl InternalRegistry for Core {
         Some(self)
     }
 
+    fn sharded(&self) -> Option<&dyn ShardedRegistry> {
+        Some(self)
+    }
+
+    fn backend_clock(&self) -> &Clock {
+        &self.options.clock
+    }
+
     fn codec(&self) -> SnapshotCodec<'_> {
         let transform = self.options.snapshot_transform.as_deref();
         SnapshotCodec { bytes_max: self.options.snapshots.bytes_max, transform }
     }
+}
+
+impl InternalRegistry for Core {
+    fn display_time_ms(&self, stamp_ms: u64) -> u64 {
+        stamp_ms
+    }
+
+    fn outlives_process(&self) -> bool {
+        true
+    }
 
     boxed!(
         Core,
+        async fn longest_lease(&self) -> AdapterResult<Duration> {
+            Ok(Duration::ZERO)
+        },
+        async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
+            Ok(Vec::new())
+        },
+        async fn unreached_servers(&self) -> AdapterResult<Vec<(ServerEpoch, String)>> {
+            Ok(Vec::new())
+        },
         async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
             let Some(server) = self.cached_record(server_id).await? else { return self.publish(event).await };
             let channel = self.channels.rooms_of(server.node_id);
@@ -237,9 +252,6 @@ impl InternalRegistry for Core {
         async fn report_room_ends(&self, service: Option<&RoomId>) -> AdapterResult<()> {
             *self.end_service.lock() = service.cloned();
             Ok(())
-        },
-        async fn objection_to_sleep(&self) -> AdapterResult<Option<String>> {
-            self.missing_append_only_file().await
         },
         async fn needs_sleep_rule(&self, room_type: &RoomType, consistency: Consistency) -> AdapterResult<bool> {
             self.any_shard_needs_rule(room_type, consistency).await
@@ -320,9 +332,6 @@ impl InternalRegistry for Core {
             room_type: &RoomType,
         ) -> AdapterResult<Vec<(RoomRegistration, SeatId)>> {
             self.read_seats_of_player(player_id, room_type).await
-        },
-        async fn note_seat(&self, player_id: &PlayerId, room_id: &RoomId) -> AdapterResult<()> {
-            self.note_shard(player_id, room_id).await
         },
         async fn replace_token(&self, new: SeatConfirmation) -> AdapterResult<SeatGrant> {
             self.set_token("replace_token", &new).await

@@ -39,8 +39,7 @@ impl NodeView for Parts {
                 return super::raft_status::without_stale_leader(status, self.manager.is_serving());
             }
             let adapter = self.manager.adapter();
-            let node_id =
-                adapter.internal().filter(|_| adapter.is_remote()).map(|registry| registry.node().to_string());
+            let node_id = adapter.own_node().map(|node_id| node_id.to_string());
             let answer = timeout(ANSWER_TIME, adapter.server(&self.manager.options().server_id)).await;
             ClusterStatus { node_id, quorum: matches!(answer, Ok(Ok(_))), ..ClusterStatus::default() }
         },

@@ -60,26 +60,24 @@ impl<'a> Carrier<'a> {
 
     /// Tells the new backend that a type sleeps, so that its parked rooms outlast the snapshot TTL.
     pub(super) async fn declare_sleeping(&self, room_type: &RoomType) -> AdapterResult<()> {
-        if let Some(registry) = self.to.internal() {
-            registry.declare_sleep(&self.server, room_type, SleepRule::Keep).await?;
-        }
-        Ok(())
+        self.to.declare_sleep(&self.server, room_type, SleepRule::Keep).await
     }
 
     /// Copies calls of services. Copying them again repeats those that have finished since.
     pub(super) async fn carry_calls(&self, calls: &[StoredCall]) -> AdapterResult<()> {
-        let unsupported = || Rejection::Invalid("the new backend cannot keep requests to services".to_owned());
         for calls in calls.chunks(CALLS_PER_WRITE) {
-            self.to.internal().ok_or_else(unsupported)?.add_calls(calls.to_vec()).await?;
+            self.to.add_calls(calls.to_vec()).await?;
         }
         Ok(())
     }
 
     /// Copies idempotency keys. Their time starts again.
     pub(super) async fn carry_keys(&self, keys: &[(Arc<str>, KeyEntry)]) -> AdapterResult<()> {
-        let Some(registry) = self.to.internal() else { return Ok(()) };
+        if self.to.extras().is_none() {
+            return Ok(());
+        }
         for keys in keys.chunks(CALLS_PER_WRITE) {
-            let writes = keys.iter().map(|(key, entry)| registry.store_key(key, entry.clone()));
+            let writes = keys.iter().map(|(key, entry)| self.to.store_key(key, entry.clone()));
             try_join_all(writes).await?;
         }
         Ok(())
@@ -101,9 +99,7 @@ impl<'a> Carrier<'a> {
         let copy = self.to.register_room_for(creator, &self.server, self.new_room(room, details)).await?.room_epoch();
         crash_point("carry_over::registered").await;
         // Idempotency keys use this time to tell a room from a later one of the same name.
-        if let Some(shards) = self.to.shards() {
-            shards.set_created_at(&copy, room.created_at).await?;
-        }
+        self.to.set_created_at(&copy, room.created_at).await?;
         // Lock the room before saving the snapshot. A retry after a crash skips every room that has a snapshot, so the
         // opposite order could leave the room unlocked.
         let max_players =
@@ -113,9 +109,8 @@ impl<'a> Carrier<'a> {
             self.to.update_room(&copy, update).await?;
         }
         if let Some(carried) = details.map(RoomDetails::carried).filter(|carried| *carried != CarriedDetails::default())
-            && let Some(registry) = self.to.internal()
         {
-            registry.carry_details(&copy, carried).await?;
+            self.to.carry_details(&copy, carried).await?;
         }
         // Only the game knows whether the room may expire, and says so with its next save.
         let saved = RawSnapshot { stays: true, ..snapshot.clone() };

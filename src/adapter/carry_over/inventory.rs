@@ -33,21 +33,23 @@ impl Inventory {
     pub(super) async fn of_adapter(adapter: &dyn DistributedAdapter) -> AdapterResult<Self> {
         let servers = adapter.servers(Consistency::Linearizable).await?;
         let rooms = adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await?;
-        let Some(registry) = adapter.internal() else { return Ok(Self { rooms, servers, ..Self::default() }) };
+        if adapter.extras().is_none() {
+            return Ok(Self { rooms, servers, ..Self::default() });
+        }
         let mut sleeping_types = Vec::new();
         let room_types: BTreeSet<&RoomType> = rooms.iter().map(|room| &room.room_type).gather();
         for room_type in room_types {
-            if registry.needs_sleep_rule(room_type, Consistency::Linearizable).await? {
+            if adapter.needs_sleep_rule(room_type, Consistency::Linearizable).await? {
                 sleeping_types.push(room_type.clone());
             }
         }
         let mut calls = Vec::new();
-        for service in registry.backlogs().await?.keys() {
+        for service in adapter.backlogs().await?.keys() {
             for failed in [false, true] {
-                calls.extend(registry.list_calls(service, failed, u32::MAX).await?);
+                calls.extend(adapter.list_calls(service, failed, u32::MAX).await?);
             }
         }
-        Ok(Self { rooms, servers, sleeping_types, keys: registry.list_keys().await?, calls })
+        Ok(Self { rooms, servers, sleeping_types, keys: adapter.list_keys().await?, calls })
     }
 
     /// Names the servers that own a room or could claim one, which would then run on both backends.

@@ -26,7 +26,7 @@ use tokio::{
 
 use super::last_places::Places;
 use crate::{
-    adapter::{AdapterResult, Consistency, Freshness},
+    adapter::Freshness,
     manager::DistributedRoomManager,
     matchmaking::Deposit,
     model::{RoomId, RoomRegistration, RoomState},
@@ -227,7 +227,8 @@ impl RoomQuota {
         let mut rooms: Vec<_> = account.usage.lock().rooms.iter().cloned().collect();
         rooms.retain(|room_id| self.manager.room(room_id).is_none());
         for batch in rooms.chunks(LOOKUP_BATCH) {
-            let records = join_all(batch.iter().map(|room_id| self.record(room_id))).await;
+            // The record of a new match may not have reached this node yet.
+            let records = join_all(batch.iter().map(|room_id| self.manager.adapter().known_room(room_id))).await;
             let mut usage = account.usage.lock();
             for (room_id, record) in batch.iter().zip(records) {
                 // Stop at the first error: during an outage, every remaining batch would time out too.
@@ -238,16 +239,6 @@ impl RoomQuota {
                     usage.asleep.push(Instant::now());
                 }
             }
-        }
-    }
-
-    async fn record(&self, room_id: &RoomId) -> AdapterResult<Option<RoomRegistration>> {
-        let adapter = self.manager.adapter();
-        match adapter.room(room_id, Consistency::Local).await? {
-            // The local read found no room. The room may belong to a new match whose record has not reached this node
-            // yet, so check again with a linearizable read.
-            None if !adapter.is_remote() => adapter.room(room_id, Consistency::Linearizable).await,
-            record => Ok(record),
         }
     }
 }

@@ -37,7 +37,7 @@ impl DistributedRoomManager {
             Ok(Err(error)) => unusable(error.to_string()),
             Err(_) => unusable(format!("the backend did not answer within {} s", limit.as_secs())),
         };
-        findings.extend(self.adapter().store_status().as_ref().and_then(symptoms::of_store));
+        findings.extend(self.adapter().node().store_status().as_ref().and_then(symptoms::of_store));
         findings.extend(reports::own(&self.parts.local));
         findings.extend(self.parts.events.health_reports.current());
         merge(findings)
@@ -52,12 +52,12 @@ impl DistributedRoomManager {
         let adapter = self.adapter().as_ref();
         let options = self.options();
         let servers = adapter.server_list(Freshness::Cached);
-        let Some(registry) = adapter.internal() else {
+        if adapter.extras().is_none() {
             let (servers, totals) = try_join(servers, adapter.totals(&options.server_id)).await?;
             let findings = symptoms::of_totals(&totals).into_iter().chain(symptoms::of_servers(&servers));
             return Ok(findings.chain(symptoms::of_loads(&servers)).collect());
-        };
-        let (servers, surveys, backlogs) = try_join3(servers, registry.survey(), registry.backlogs()).await?;
+        }
+        let (servers, surveys, backlogs) = try_join3(servers, adapter.survey(), adapter.backlogs()).await?;
         let of_rooms = surveys.iter().flat_map(|survey| symptoms::of_rooms(survey, &servers, options.enable_failover));
         let of_servers = symptoms::of_servers(&servers).into_iter().chain(symptoms::of_loads(&servers));
         Ok(of_rooms.chain(of_servers).chain(symptoms::of_services(&backlogs)).collect())

@@ -79,9 +79,9 @@ pub(super) fn own(local: &LocalServer) -> Vec<HealthFinding> {
     let problems = local.shared.health.problems().into_iter().chain(local.shared.restarts.problems());
     let problems = problems.chain(local.shared.failed_admissions.problems());
     let problems = problems.chain(local.shared.values.value::<LastLoss>().and_then(|last| last.problem()));
-    let store = local.adapter.store_status();
+    let store = local.adapter.node().store_status();
     let problems = problems.chain(store.iter().flat_map(storage_problems)).chain(data_loss(local));
-    let mut problems: Vec<_> = problems.chain(local.adapter.problems()).collect();
+    let mut problems: Vec<_> = problems.chain(local.adapter.node().problems()).collect();
     if local.is_starting() && problems.iter().all(|problem| problem.kind != ProblemKind::WaitingServer) {
         problems.push(HealthProblem::of_server(ProblemKind::WaitingServer, "this server has not registered yet"));
     }

@@ -181,7 +181,7 @@ impl Launch {
             unregister(&shared, &core, &closed.to_string()).await;
             return Err(Ended::Failed(closed.to_string()));
         }
-        let read = timeout(READ_LIMIT, retry(|| shared.adapter.claim_details(&self.record))).await;
+        let read = timeout(READ_LIMIT, retry(|| shared.adapter.details_of_claim(&self.record))).await;
         // After a lasting error, the room's own calls fail too, and end it.
         if let Ok(Some((failure, details))) = read.map_err(|_| unreadable())? {
             self.record.failure = failure;

@@ -151,12 +151,14 @@ impl Reconciler {
                 () = hosting.claim_now.notified() => return Work::Claim,
                 () = sleep_until(schedule.check_at) => schedule.check_at = Instant::now() + PERIOD,
             }
-            let Some(remote) = local.adapter.remote_registry() else { return Work::Comparison };
-            let has_failed = std::mem::replace(failures, remote.failed_requests()) != *failures;
+            if !local.adapter.is_remote() {
+                return Work::Comparison;
+            }
+            let has_failed = std::mem::replace(failures, local.adapter.failed_requests()) != *failures;
             if hosting.comparison_due.swap(false, Ordering::AcqRel) || has_failed {
                 schedule.doubted_at.get_or_insert_with(Instant::now);
             }
-            if schedule.is_due(remote.comparison_interval()) {
+            if schedule.is_due(local.adapter.comparison_interval()) {
                 return if schedule.doubted_at.is_some() { Work::Comparison } else { Work::Routine };
             }
             if hosting.has_reserved_place() {
@@ -196,10 +198,10 @@ impl Reconciler {
     }
 
     fn needs_list(&self) -> bool {
+        let adapter = &self.local.adapter;
         self.stale_seats.has_suspects()
-            || self.local.adapter.remote_registry().is_none_or(|remote| {
-                self.last_list.is_outdated(remote.comparison_interval().max(PERIOD), remote.time_since_trouble())
-            })
+            || !adapter.is_remote()
+            || self.last_list.is_outdated(adapter.comparison_interval().max(PERIOD), adapter.time_since_trouble())
     }
 
     /// Starts owned rooms that are not running, and checks the ownership of running rooms that are not listed.

@@ -31,9 +31,7 @@ impl StaleSeats {
     /// Frees the seats that have no player in two consecutive scans, which are `seat_hold` apart. One scan is not
     /// enough, because a joining player takes a seat shortly before entering the room.
     pub(super) async fn free(&mut self, hosting: &Hosting, records: &[RoomRegistration]) -> AdapterResult<()> {
-        if !hosting.local.adapter.is_remote()
-            || self.at.is_some_and(|at| at.elapsed() < hosting.local.options.seat_hold)
-        {
+        if self.at.is_some_and(|at| at.elapsed() < hosting.local.options.seat_hold) {
             return Ok(());
         }
         let before = std::mem::take(self).empty;

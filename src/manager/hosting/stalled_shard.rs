@@ -34,7 +34,8 @@ pub(super) async fn wait_for_any_shard(
 
 async fn wait_for_shard(adapter: &(dyn DistributedAdapter + 'static), room_id: &RoomId) {
     // Only a request finds out that the shard is back.
-    while retry(|| adapter.room(room_id, Consistency::Linearizable)).await.is_ok() && adapter.is_stalled(room_id).await
+    while retry(|| adapter.room(room_id, Consistency::Linearizable)).await.is_ok()
+        && adapter.is_room_stalled(room_id).await
     {
         sleep(POLL).await;
     }

@@ -110,7 +110,7 @@ impl Hosting {
     pub(super) async fn rooms_max(&self, room_types: &[RoomType]) -> AdapterResult<usize> {
         let adapter = &self.local.adapter;
         let sharing = self.sharing.lock().clone();
-        let Some((Sharing { started, awaits_absent }, registry)) = sharing.zip(adapter.internal()) else {
+        let Some(Sharing { started, awaits_absent }) = sharing else {
             return Ok(usize::MAX);
         };
         self.local.shared.peers.send_soon(None, PeerMessage::Sharing { awaits_absent });
@@ -122,7 +122,7 @@ impl Hosting {
         }
         let rooms = usize::try_from(adapter.totals(&self.local.options.server_id).await?.rooms).unwrap_or(usize::MAX);
         let members = if awaits_absent { adapter.member_count() } else { servers.len() };
-        Ok(share(room_types, rooms, &registry.survey().await?, &servers, members))
+        Ok(share(room_types, rooms, &adapter.survey().await?, &servers, members))
     }
 
     fn end_sharing_everywhere(&self) {

@@ -21,8 +21,7 @@ impl Joins {
         room_type: &RoomType,
         consistency: Consistency,
     ) -> Vec<(RoomId, SeatId)> {
-        let Some(registry) = self.local.adapter.internal() else { return Vec::new() };
-        let lookup = timeout(LOOKUP_MAX, registry.seats_held_for(address_hash, room_type, consistency));
+        let lookup = timeout(LOOKUP_MAX, self.local.adapter.seats_held_for(address_hash, room_type, consistency));
         lookup.await.ok().and_then(Result::ok).unwrap_or_default()
     }
 

@@ -53,14 +53,12 @@ impl DistributedRoomManager {
 
     /// Lets later calls of a logged-in player find its seat in this room.
     pub(crate) fn note_seat(&self, player_id: &PlayerId, room_id: &RoomId) {
-        if !self.adapter().is_remote() || room_id.type_and_key().is_some() {
+        if room_id.type_and_key().is_some() {
             return;
         }
         let (adapter, player_id, room_id) = (self.adapter().clone(), player_id.clone(), room_id.clone());
         spawn(async move {
-            if let Some(registry) = adapter.internal()
-                && let Err(error) = registry.note_seat(&player_id, &room_id).await
-            {
+            if let Err(error) = adapter.note_seat(&player_id, &room_id).await {
                 log_limited!(warn, room = %room_id, %error, "a player's next device may not find its seat");
             }
         });
@@ -71,9 +69,9 @@ impl DistributedRoomManager {
         player_id: &PlayerId,
         registered_type: Option<RoomType>,
     ) -> Result<Vec<(RoomRegistration, SeatId)>, JoinError> {
-        let Some((registry, room_type)) = self.adapter().internal().zip(registered_type) else { return Ok(Vec::new()) };
+        let Some(room_type) = registered_type else { return Ok(Vec::new()) };
         self.adapter().fetch_batch().await;
-        registry.seats_of_player(player_id, &room_type).await.map_err(refusal)
+        self.adapter().seats_of_player(player_id, &room_type).await.map_err(refusal)
     }
 }
 

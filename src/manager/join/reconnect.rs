@@ -6,7 +6,6 @@ use tokio::time::timeout;
 
 use super::{Joins, Round};
 use crate::{
-    adapter::Consistency,
     manager::{
         DistributedRoomManager,
         hosting::{ownership::Owner, waitlist::PendingJoin},
@@ -143,11 +142,11 @@ impl Joins {
     /// The local read saves a request to the leader. A stale result is safe, because the redirect's target checks that
     /// it owns the room.
     pub(super) async fn redirect_after_move(&self, token: &str, former: &ServerId) -> Option<Redirect> {
-        if self.local.adapter.is_remote() || !self.local.shared.lease.may_act() {
+        if !self.local.shared.lease.may_act() {
             return None;
         }
         let (room_id, _) = SessionToken::parse(token)?;
-        let record = self.local.adapter.room(&room_id, Consistency::Local).await.ok()??;
+        let record = self.local.adapter.room_at_hand(&room_id).await?;
         record.server_id.as_ref().filter(|owner| *owner != former && **owner != self.local.options.server_id)?;
         Some(Redirect { session_token: Some(token.to_owned()), ..Redirect::to(&record, None) })
     }

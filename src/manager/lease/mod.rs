@@ -72,10 +72,8 @@ impl LeaseKeeper {
 
     /// The predecessor's lease may be longer than this node's, which has not measured the network yet.
     async fn former_lease_wait(&self) -> Duration {
-        let mut lease = self.local.adapter.lease().length;
-        if let Some(registry) = self.local.adapter.internal() {
-            lease = lease.max(registry.longest_lease().await.unwrap_or_default());
-        }
+        let adapter = &self.local.adapter;
+        let lease = adapter.lease().length.max(adapter.longest_lease().await.unwrap_or_default());
         (lease * 2).min(FORMER_LEASE_MAX.max(lease))
     }
 

@@ -72,7 +72,7 @@ impl From<KeyError> for Reply {
         let status = match error {
             KeyError::OtherCall => StatusCode::UNPROCESSABLE_ENTITY,
             KeyError::Damaged => StatusCode::INTERNAL_SERVER_ERROR,
-            KeyError::Unsupported | KeyError::Full | KeyError::Backend(_) => StatusCode::SERVICE_UNAVAILABLE,
+            KeyError::Full | KeyError::Backend(_) => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self::error(status, error)
     }

@@ -11,7 +11,6 @@ use tracing::{debug, info};
 
 use super::{liveness_check::Evidence, messages::Nonce, port::OpenPort};
 use crate::{
-    adapter::InternalRegistry,
     partners::{Kind, Partner, Partners, stream},
     quic::{Hello, QuicError},
     room::faults::crash_markers::{CrashMarkers, PartnerSocket, reports::report, table::MarkerTable},
@@ -33,7 +32,7 @@ impl Partners {
     pub fn send_crash_markers(&self, listen: SocketAddr) {
         let partners = self.clone();
         let markers = Arc::clone(self.inner.manager.crash_markers());
-        if !self.inner.manager.adapter().internal().is_some_and(InternalRegistry::outlives_process) {
+        if !self.inner.manager.adapter().outlives_process() {
             return;
         }
         markers.set_connecting(true);

@@ -104,7 +104,7 @@ impl Partners {
         let manager = &self.inner.manager;
         let report = DeathReport { server, witness: manager.options().server_id.clone(), round_trip };
         warn!(server = %name, "the process of a watched server has ended: reporting it");
-        if let Err(error) = manager.adapter().report_death(report).await {
+        if let Err(error) = manager.adapter().node().report_death(report).await {
             warn!(server = %name, %error, "the report was not taken: the server's lease decides");
         }
         // Wait, because a second witness may still confirm the death. Meanwhile the watched server stays marked as

@@ -27,7 +27,7 @@ use super::{
     },
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, InternalRegistry, LostRoom, RawSnapshot, Recovery},
+    adapter::{AdapterError, AdapterResult, BackendParts, InternalRegistry, LostRoom, RawSnapshot, Recovery},
     clock::millis,
     util::gather::Gather,
 };

@@ -174,11 +174,10 @@ impl Endings {
     }
 
     async fn store(&self, adapter: &dyn DistributedAdapter, room_id: &RoomId, kept_ms: u64) -> AdapterResult<()> {
-        let Some(registry) = adapter.internal() else { return Ok(()) };
         let write = |least| async move {
             for records in records::write(self, least) {
                 let new = NewEndings { room_id: room_id.clone(), records, kept_ms };
-                retry_for(STORE_MAX, || registry.store_endings(new.clone())).await?;
+                retry_for(STORE_MAX, || adapter.store_endings(new.clone())).await?;
             }
             AdapterResult::Ok(())
         };
@@ -203,7 +202,7 @@ pub(in crate::room) async fn mark(adapter: &dyn DistributedAdapter, room_id: &Ro
     let records = vec![(ENDING_MARK.to_owned(), bytes::Bytes::new())];
     let write = async {
         let new = NewEndings { room_id: room_id.clone(), records, kept_ms: ENDING_MARK_MS };
-        adapter.internal()?.store_endings(new).await.ok()
+        adapter.store_endings(new).await.ok()
     };
     // Without it, only a player who returns within a second finds nothing.
     let _ = timeout(PROOF_MAX, write).await;
@@ -213,14 +212,13 @@ impl Ending {
     /// Looks for the ending of a session that is over.
     pub(crate) async fn find(adapter: &dyn DistributedAdapter, session_token: &str) -> AdapterResult<Option<Self>> {
         let Some((room_id, token)) = SessionToken::parse(session_token) else { return Ok(None) };
-        let Some(registry) = adapter.internal() else { return Ok(None) };
         let name = records::name(token.seat_id(), token.hash());
         let deadline = Instant::now() + WAIT_MAX;
         loop {
-            if let Some(ending) = records::find(registry, &room_id, &name).await? {
+            if let Some(ending) = records::find(adapter, &room_id, &name).await? {
                 return Ok(Some(ending));
             }
-            if Instant::now() >= deadline || registry.ending(&room_id, ENDING_MARK).await?.is_none() {
+            if Instant::now() >= deadline || adapter.ending(&room_id, ENDING_MARK).await?.is_none() {
                 return Ok(None);
             }
             sleep(LOOKUP_INTERVAL).await;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Ending, Endings, PlayerEnding, missed_message};
 use crate::{
-    adapter::{AdapterResult, InternalRegistry},
+    adapter::{AdapterResult, Backend},
     codec,
     model::{PlayerId, RoomId, SeatId, TokenHash},
     registry::EndingRank,
@@ -136,31 +136,27 @@ impl<'a> Common<'a> {
 }
 
 /// Returns the most complete ending that is left of a player's.
-pub(super) async fn find(
-    registry: &dyn InternalRegistry,
-    room_id: &RoomId,
-    name: &str,
-) -> AdapterResult<Option<Ending>> {
+pub(super) async fn find(adapter: &Backend, room_id: &RoomId, name: &str) -> AdapterResult<Option<Ending>> {
     let name_of = |rank: EndingRank| format!("{name}{}", rank.suffix());
-    let reason = registry.ending(room_id, &name_of(EndingRank::Reason)).await?;
+    let reason = adapter.ending(room_id, &name_of(EndingRank::Reason)).await?;
     // A server of 0.2.0 stores only the whole ending.
     let ranks = if reason.is_some() { &EndingRank::ALL[..2] } else { &EndingRank::ALL[..1] };
     for rank in ranks {
-        if let Some(record) = registry.ending(room_id, &name_of(*rank)).await?
-            && let Some(ending) = read(registry, room_id.clone(), &record).await?
+        if let Some(record) = adapter.ending(room_id, &name_of(*rank)).await?
+            && let Some(ending) = read(adapter, room_id.clone(), &record).await?
         {
             return Ok(Some(ending));
         }
     }
     let Some(reason) = reason else { return Ok(None) };
-    read(registry, room_id.clone(), &reason).await
+    read(adapter, room_id.clone(), &reason).await
 }
 
 /// Returns `None` if a part of the ending is gone, or cannot be read.
-async fn read(registry: &dyn InternalRegistry, room_id: RoomId, record: &[u8]) -> AdapterResult<Option<Ending>> {
+async fn read(adapter: &Backend, room_id: RoomId, record: &[u8]) -> AdapterResult<Option<Ending>> {
     let Ok(PlayerRecord { player_id, common, packets }) = codec::decode(record) else { return Ok(None) };
     let common = match common {
-        Some(name) => registry.ending(&room_id, &name).await?.unwrap_or_default(),
+        Some(name) => adapter.ending(&room_id, &name).await?.unwrap_or_default(),
         None => Bytes::new(),
     };
     let common: Vec<&str> = codec::decode(&common).unwrap_or_default();

@@ -30,6 +30,8 @@ const REPEAT: Backoff = Backoff { first: Duration::from_secs(10), max: Duration:
 #[derive(Debug)]
 pub(crate) struct Caller {
     pub(super) adapter: Arc<dyn DistributedAdapter>,
+    /// Without a backlog in the registry, calls wait in this server's memory.
+    pub(super) has_backlog: bool,
     pub(super) peers: Peers,
     pub(crate) table: ServiceTable,
     /// The service that is told of each room's end.
@@ -46,6 +48,7 @@ impl Caller {
     pub(crate) fn new(peers: Peers) -> Self {
         Self {
             adapter: Arc::clone(&peers.adapter),
+            has_backlog: peers.adapter.extras().is_some(),
             peers,
             given_up: CancellationToken::new(),
             table: ServiceTable::default(),
@@ -69,8 +72,8 @@ impl Caller {
     }
 
     async fn add(&self, calls: &[Arc<PendingCall>]) -> AdapterResult<()> {
-        if let Some(backlog) = self.adapter.internal() {
-            backlog.add_calls(self.expect_answers(calls)).await?;
+        if self.has_backlog {
+            self.adapter.add_calls(self.expect_answers(calls)).await?;
             self.note_stored(calls);
         }
         Ok(())
@@ -84,10 +87,8 @@ impl Caller {
         calls: &[Arc<PendingCall>],
     ) -> AdapterResult<()> {
         let unstored: Vec<_> = calls.iter().filter(|pending| !pending.is_stored()).cloned().collect();
-        if !unstored.is_empty()
-            && let Some(backlog) = self.adapter.internal()
-        {
-            backlog.end_room(room, reason, self.expect_answers(&unstored)).await?;
+        if !unstored.is_empty() && self.has_backlog {
+            self.adapter.end_room(room, reason, self.expect_answers(&unstored)).await?;
             self.note_stored(&unstored);
         } else {
             self.adapter.unregister_room(room, reason).await?;

@@ -79,8 +79,7 @@ impl Claim {
     }
 
     async fn update(&self, change: CallChange) -> AdapterResult<()> {
-        let Some(backlog) = self.caller.adapter.internal() else { return Ok(()) };
-        backlog.update_calls(&self.service.name, vec![self.stored.update(change)]).await
+        self.caller.adapter.update_calls(&self.service.name, vec![self.stored.update(change)]).await
     }
 }
 

@@ -53,9 +53,7 @@ impl Caller {
 
     /// A server without such a service ends the reports. Any server that still has one resumes them.
     pub(crate) async fn declare_end_service(self: Arc<Self>) {
-        if let Some(backlog) = self.adapter.internal()
-            && let Err(error) = backlog.report_room_ends(self.end_service.get()).await
-        {
+        if let Err(error) = self.adapter.report_room_ends(self.end_service.get()).await {
             tracing::warn!(%error, "the registry was not told whether to report the ends of rooms");
         }
     }
@@ -130,8 +128,7 @@ impl Worker {
         if places.all == 0 {
             return Ok(true);
         }
-        let Some(backlog) = self.caller.adapter.internal() else { return Ok(false) };
-        let calls = backlog.claim_calls(&self.service.name, places).await?;
+        let calls = self.caller.adapter.claim_calls(&self.service.name, places).await?;
         let is_full = calls.len() == places.all as usize;
         for stored in calls {
             let running = if stored.attempts > 1 { &mut self.retries } else { &mut self.first_attempts };
@@ -146,15 +143,15 @@ impl Worker {
 
     /// Publishes the state of the backlog. Returns whether a call is due.
     async fn survey(&mut self) -> AdapterResult<bool> {
-        let Some(backlog) = self.caller.adapter.internal() else {
+        if !self.caller.has_backlog {
             self.report_failures(false);
             return Ok(false);
-        };
+        }
         let name = &self.service.name;
         if self.caller.end_service.get() == Some(name) {
-            backlog.report_room_ends(Some(name)).await?;
+            self.caller.adapter.report_room_ends(Some(name)).await?;
         }
-        let summary = backlog.backlogs().await?.remove(name).unwrap_or_default();
+        let summary = self.caller.adapter.backlogs().await?.remove(name).unwrap_or_default();
         self.service.is_full.store(summary.is_full, Ordering::Relaxed);
         for (state, count) in [("waiting", summary.waiting), ("failed", summary.failed)] {
             metrics::gauge!("roomraft_service_requests", "service" => name.to_string(), "state" => state)

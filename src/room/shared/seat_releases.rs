@@ -159,10 +159,7 @@ impl ReleaseWriter {
                 },
                 () = until(self.due) => {}
             }
-            if self.adapter.is_remote() {
-                // Each write costs Redis a script, so let the rooms that are ready add their releases first.
-                tokio::task::yield_now().await;
-            }
+            self.adapter.gather_writes().await;
             // Drain the channel, so that flushes from many rooms share one write.
             while let Ok(order) = self.received.try_recv() {
                 self.take(order);

@@ -184,7 +184,7 @@ impl Drain {
         pass: &Pass<'_>,
     ) -> Result<RoomMoved, MigrationError> {
         let adapter = &self.local.shared.adapter;
-        if pass.skips_stalled && adapter.is_stalled(room.id()).await {
+        if pass.skips_stalled && adapter.is_room_stalled(room.id()).await {
             pass.skip(room);
             let reason = "its shard of Redis is stalled".to_owned();
             return Err(MigrationError::NotTaken { target: target.clone(), reason });

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::empty_room::WhenEmpty;
 use crate::{
-    adapter::AdapterResult,
+    adapter::{AdapterResult, retry},
     model::RoomKind,
     room::{
         actor::{Countdown, RoomActor, input::command::Vacancy, storage::record::is_vacant, wait_for_abandon},
@@ -56,7 +56,8 @@ impl RoomActor {
             let core = Arc::clone(self.handle.core_arc());
             spawn(async move {
                 let _recorded = recorded.drop_guard();
-                core.gone.run_until_cancelled(adapter.set_room_used(&core.room_epoch())).await;
+                let room = core.room_epoch();
+                core.gone.run_until_cancelled(retry(|| adapter.set_room_used(&room))).await;
             });
         }
     }
@@ -73,7 +74,7 @@ impl RoomActor {
         self.empty.set_used();
         let room = self.core().room_epoch();
         tokio::select! {
-            () = self.shared.adapter.set_room_used(&room) => {}
+            _ = retry(|| self.shared.adapter.set_room_used(&room)) => {}
             _ = wait_for_abandon(&mut self.receivers.stop) => {}
         }
     }

@@ -39,7 +39,7 @@ impl RoomActor {
     pub(in crate::room::actor) async fn mark_deserted(&mut self) {
         self.absent.desertion = Desertion::Marked;
         let adapter = std::sync::Arc::clone(&self.shared.adapter);
-        if adapter.with_new_seat_rules().await.is_some() {
+        if adapter.has_new_seat_rules().await {
             self.absent.away.keys().for_each(|seat_id| self.release(*seat_id, KEPT_MS));
         }
     }

@@ -84,11 +84,13 @@ impl RoomActor {
     async fn undone_seats(&mut self) -> Vec<Seat> {
         let shared = Arc::clone(&self.shared);
         let core = Arc::clone(self.handle.core_arc());
-        let Some(registry) = shared.adapter.internal().filter(|_| self.has_rolled_back()) else { return Vec::new() };
+        if !self.has_rolled_back() {
+            return Vec::new();
+        }
         // Those who have left, or were kicked, must not count.
         self.free_kicked_seats();
         shared.seat_releases.flush().await;
-        let mut seats = registry.seats(&core.room_id, Consistency::Linearizable).await.unwrap_or_default();
+        let mut seats = shared.adapter.seats(&core.room_id, Consistency::Linearizable).await.unwrap_or_default();
         seats.retain(|seat| {
             seat.state != SeatState::Held
                 && core.player(&seat.player_id).is_none()
@@ -193,7 +195,7 @@ impl RoomActor {
         }
         if stored.is_none() {
             let (adapter, room_id) = (Arc::clone(&self.shared.adapter), self.core().room_id.clone());
-            let seats = adapter.internal()?.seats(&room_id, Consistency::Local).await.unwrap_or_default();
+            let seats = adapter.seats(&room_id, Consistency::Local).await.unwrap_or_default();
             *stored = Some(seats.into_iter().filter_map(|seat| Some((seat.seat_id, seat.token?))).collect());
         }
         stored.as_ref()?.get(&player.seat_id()).copied()

@@ -73,8 +73,8 @@ impl RoomActor {
             // reconnect has confirmed the seat.
             let answer = if !shared.seat_releases.cancel(seat_id).await {
                 Err(AdapterError::Rejected(Rejection::SeatUnknown(confirmation.room.room_id)))
-            } else if let Some(registry) = shared.adapter.internal().filter(|_| replaces) {
-                registry.replace_token(confirmation).await
+            } else if replaces {
+                shared.adapter.replace_token(confirmation).await
             } else {
                 shared.adapter.confirm_seat(confirmation).await
             };

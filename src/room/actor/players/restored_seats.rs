@@ -39,12 +39,12 @@ impl RoomActor {
 /// Confirms the seats of the players who have not returned yet. Skips seats that the registry refuses.
 pub(in crate::room::actor) async fn confirm_restored_seats(shared: &Shared, core: &RoomCore) -> AdapterResult<()> {
     let is_awaited = |player: Player| !player.connected();
-    let Some(registry) = shared.adapter.internal().filter(|_| core.players().into_iter().any(is_awaited)) else {
+    if !core.players().into_iter().any(is_awaited) {
         return Ok(());
-    };
+    }
     // After a panic, the last run's deadlines may still be queued.
     shared.seat_releases.flush().await;
-    let mut seats = registry.seats(&core.room_id, Consistency::Local).await?;
+    let mut seats = shared.adapter.seats(&core.room_id, Consistency::Local).await?;
     seats.retain(|seat| core.player_on_seat(seat.seat_id).is_some_and(is_awaited));
     let calls = seats.into_iter().filter_map(|seat| {
         let confirmation = SeatConfirmation { room: core.room_epoch(), seat_id: seat.seat_id, token: seat.token? };

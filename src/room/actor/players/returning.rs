@@ -57,7 +57,7 @@ impl RoomActor {
         let adapter = Arc::clone(&self.shared.adapter);
         let reason = if entry.connection.arrival().left.contains(&seat_id) {
             "left"
-        } else if adapter.with_new_seat_rules().await.is_some() {
+        } else if adapter.has_new_seat_rules().await {
             return self.ask_reconnect(SeatEntry { seat_id, token: SessionToken::random(seat_id), ..entry }, true);
         } else if let Some((_, token)) = player.session_token().as_deref().and_then(SessionToken::parse) {
             return self.ask_reconnect(SeatEntry { seat_id, token, ..entry }, false);

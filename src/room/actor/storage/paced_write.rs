@@ -45,7 +45,7 @@ pub(super) async fn write_paced(
 async fn wait_for_turn<'a>(shared: &'a Shared, snapshot: &RawSnapshot) -> Option<SemaphorePermit<'a>> {
     loop {
         let turn = shared.last_saves.turn(snapshot.content.bytes()).await;
-        if !shared.adapter.is_stalled(&snapshot.room_id).await {
+        if !shared.adapter.is_room_stalled(&snapshot.room_id).await {
             return turn;
         }
         drop(turn);

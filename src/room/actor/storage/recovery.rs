@@ -27,7 +27,7 @@ const KEEPING_MAX: Duration = Duration::from_secs(1);
 impl RoomActor {
     /// Call before the first hook, which may change the lock or the metadata.
     pub(in crate::room::actor) fn note_origin(&mut self, snapshot: &RawSnapshot) {
-        if self.shared.adapter.shards().is_some() {
+        if self.shared.adapter.is_remote() {
             let origin = RunOrigin::of(snapshot, self.core().is_locked(), &self.core().metadata());
             self.transfer.origin = Some((origin, Instant::now()));
         }
@@ -36,11 +36,12 @@ impl RoomActor {
     /// Call before the players are told, so that they find the room when they reconnect.
     pub(in crate::room::actor) async fn recover_if_forgotten(&mut self) {
         let shared = Arc::clone(&self.shared);
-        let Some(shards) = shared.adapter.shards() else { return };
-        let Some(lost) = self.as_lost() else { return };
+        let Some(lost) = shared.adapter.is_remote().then(|| self.as_lost()).flatten() else { return };
         let room = &lost.snapshot.room_id;
         let attempts = retry(|| async {
-            shared.with_permit(shared.registry_permits.ending().await, room, shards.recover_room(&lost)).await
+            shared
+                .with_permit(shared.registry_permits.ending().await, room, Box::pin(shared.adapter.recover_room(&lost)))
+                .await
         });
         let reason = match timeout(RECOVERY_MAX, attempts).await {
             Ok(Ok(Recovery::Needless)) => return,

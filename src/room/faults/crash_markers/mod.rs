@@ -91,7 +91,7 @@ impl CrashMarkers {
     pub(crate) fn new(adapter: &dyn DistributedAdapter) -> Arc<Self> {
         let markers =
             Self { slots: Mutex::default(), is_connecting: watch::Sender::new(false), next_turn: Mutex::default() };
-        markers.slots.lock().sinks.path = adapter.data_dir().map(|folder| folder.join(CRASH_MARKERS_FILE));
+        markers.slots.lock().sinks.path = adapter.node().data_dir().map(|folder| folder.join(CRASH_MARKERS_FILE));
         Arc::new(markers)
     }
 

@@ -5,8 +5,8 @@ use std::{path::Path, time::Duration};
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 
-use super::{AdapterResult, DeathReport, Recipients, StoreStatus};
 use crate::{
+    adapter::{AdapterResult, DeathReport, Recipients, StoreStatus},
     clock::ClockReading,
     health::HealthProblem,
     model::{DistributedEvent, NodeId},
@@ -75,3 +75,8 @@ pub trait BackendNode: Send + Sync {
         None
     }
 }
+
+/// The node of a backend that has only a registry.
+pub(super) struct NoNode;
+
+impl BackendNode for NoNode {}
