@@ -5,8 +5,8 @@ use std::{net::SocketAddr, path::PathBuf, str::FromStr, time::Duration};
 use super::{AddressRange, WebOrigin};
 use crate::{
     bounds::{HANDSHAKE_TIMEOUT, PING_INTERVAL},
+    connection::SEND_QUEUE_BYTES,
     protocol::MESSAGE_BYTES_MAX,
-    room::SEND_QUEUE_BYTES,
 };
 
 /// What happens when a connection that is in a room joins another one.

@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     codec,
+    connection::arrival::{Arrival, Attempt},
     model::{KeptLogin, PlayerId, RoomId, SeatId},
     quic::FRAME_BYTES_MAX,
-    room::{Arrival, DisconnectCause, Goal, JoinError, JoinedRoom, Outgoing, Redirect, output::arrival::Attempt},
+    room::{DisconnectCause, Goal, JoinError, JoinedRoom, Outgoing, Redirect},
 };
 
 /// The newest frame version that this server supports. Each server publishes its version, and a stream uses the lower

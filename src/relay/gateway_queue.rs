@@ -16,9 +16,10 @@ use tokio::{sync::Notify, time::timeout};
 
 use super::frame::{ACKNOWLEDGES_FROM, ToGateway, append};
 use crate::{
+    connection::{Pinger, SharedQueue, gathering},
     model::ServerId,
     protocol::Acknowledgement,
-    room::{Outgoing, Pinger, SharedQueue, gathering},
+    room::Outgoing,
     util::lifo_slot,
 };
 

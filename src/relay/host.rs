@@ -19,14 +19,15 @@ use super::{
     gateway_queue::{GatewayQueue, PlayerQueue},
 };
 use crate::{
+    connection::{SharedQueue, arrival::Arrival},
     manager::DistributedRoomManager,
     model::{KeptLogin, RoomId, ServerId},
     partners::{Kind, Partners},
     protocol::{CallId, PlayerInput},
     quic::{Hello, QuicError, StreamHandler, read_message},
     room::{
-        Arrival, Connection, DisconnectCause, Entered, EntryRequest, Join, JoinError, JoinRequest, JoinTarget,
-        NoGateway, PlayerMessage, Responder, SeatEnd, Session, SharedQueue, joined_response,
+        Connection, DisconnectCause, Entered, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, NoGateway,
+        PlayerMessage, Responder, SeatEnd, Session, joined_response,
     },
     util::{boxed::boxed, task::spawn},
 };

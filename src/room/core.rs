@@ -14,7 +14,7 @@ use tokio::sync::{Notify, mpsc::UnboundedSender};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
-    Connected, Connection, ConnectionId, Outgoing, Player, RoomConfig,
+    Connected, Player, RoomConfig,
     effect::{Effect, Effects},
     faults::crash_markers::MarkerRef,
     output::{counts::LiveCounts, outbox::Outbox, recent::Log},
@@ -25,6 +25,7 @@ use super::{
 };
 use crate::{
     clock::Clock,
+    connection::{Connection, ConnectionId, Outgoing},
     model::{Epoch, Metadata, PlayerId, RoomEpoch, RoomId, RoomKind, RoomRegistration, RoomType, RoomUpdate, SeatId},
     util::key_order::Ordered,
 };

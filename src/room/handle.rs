@@ -7,7 +7,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    ConnectionId, Player, RoomError,
+    Player, RoomError,
     actor::{Leaver, MAILBOX_CAPACITY, Purpose, RoomCommand, Stop},
     core::{Ended, RoomCore},
     effect::{Effect, Problem},
@@ -15,6 +15,7 @@ use super::{
     player_message::PlayerMessage,
 };
 use crate::{
+    connection::ConnectionId,
     model::{Epoch, Metadata, PlayerId, RoomId, RoomType},
     util::{log_limit::log_limited, task::spawn},
 };

@@ -5,8 +5,12 @@ use std::{sync::Arc, time::Instant};
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{Connection, ConnectionId, Forwarded, sampling::Sampling};
-use crate::{model::PlayerId, protocol::PlayerInput};
+use super::{Forwarded, sampling::Sampling};
+use crate::{
+    connection::{Connection, ConnectionId},
+    model::PlayerId,
+    protocol::PlayerInput,
+};
 
 static SAMPLING: Sampling = Sampling::new();
 
@@ -149,8 +153,8 @@ mod tests {
 
     use super::*;
     use crate::{
+        connection::{Outgoing, SharedQueue},
         model::ServerId,
-        room::{Outgoing, SharedQueue},
     };
 
     #[derive(Debug)]

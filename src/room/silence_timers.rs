@@ -6,8 +6,8 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
-use super::{Connection, Player};
-use crate::model::PlayerId;
+use super::Player;
+use crate::{connection::Connection, model::PlayerId};
 
 /// The time from an answer to the next ping.
 const PING_AFTER: Duration = Duration::from_millis(3500);

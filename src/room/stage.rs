@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::{
-    Arrival, Connection, Player, RoomConfig, RoomContext, SendQueue,
+    Player, RoomConfig, RoomContext,
     core::{Ended, RoomCore},
     effect::Effect,
     output::outbox::Outbox,
@@ -14,6 +14,7 @@ use super::{
 use crate::{
     adapter::MemoryAdapter,
     clock::Clock,
+    connection::{Connection, SendQueue, arrival::Arrival},
     model::{
         Epoch, InvalidId, Metadata, NewRoom, NewServer, PlayerId, RoomId, RoomRegistration, RoomType, SeatId, ServerId,
         ServerRegistration,

@@ -12,6 +12,7 @@ use super::{
     server::{Server, Servers},
 };
 use crate::{
+    connection::arrival::Arrival,
     manager::players::pass_message,
     model::{KeptLogin, PlayerId, RoomId},
     protocol::{
@@ -19,7 +20,7 @@ use crate::{
         message::{REQUEST, RESPONSE},
         read_response,
     },
-    room::{Arrival, Connection, Ending, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom},
+    room::{Connection, Ending, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom},
 };
 
 /// How long a player waits for something before the test fails.

@@ -15,6 +15,7 @@ use super::{
     seat::Seat,
 };
 use crate::{
+    connection::arrival::Arrival,
     gateway::{
         config::DuplicateJoinPolicy,
         socket::packets::{EntryExtras, JoinCheck, check_join},
@@ -27,8 +28,8 @@ use crate::{
     },
     registry::{METADATA_BYTES_MAX, OPTIONS_BYTES_MAX},
     room::{
-        Arrival, Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, Outgoing, Redirect, Responder,
-        RoomBudget, joined_response, left_message,
+        Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, Outgoing, Redirect, Responder, RoomBudget,
+        joined_response, left_message,
     },
 };
 

@@ -8,12 +8,13 @@ use tokio::time::{sleep, timeout};
 
 use super::{Caller, route::Route, seat::Seat};
 use crate::{
+    connection::arrival::Arrival,
     model::ServerId,
     protocol::{Acknowledgement, SendRange, message::UNCERTAIN},
     registry::MOVE_GRACE_MS,
     relay::RelayHost,
     room::{
-        Arrival, Connection, Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, JoinedRoom, Outgoing,
+        Connection, Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, JoinedRoom, Outgoing,
         PlayerMessage, SeatEnd, left_message,
     },
 };

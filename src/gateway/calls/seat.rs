@@ -7,9 +7,10 @@ use tokio::time::timeout;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::{
+    connection::arrival::Arrival,
     manager::DistributedRoomManager,
     relay::RelayHost,
-    room::{Arrival, Forwarded, JoinedRoom, PlayerMessage, SeatEnd, Session},
+    room::{Forwarded, JoinedRoom, PlayerMessage, SeatEnd, Session},
     util::task::spawn,
 };
 

@@ -4,6 +4,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::{
+    connection::arrival::Arrival,
     gateway::{DuplicateJoinPolicy, User},
     model::{InternalName, Names, PlayerId, Preferences, Public, ServerEpoch},
     protocol::{
@@ -13,7 +14,7 @@ use crate::{
         call_id, is_message, lenient, message, normalize_names, not_handled, resolve_create, resolve_room_key,
         split_send_number, step_data, take_relay_offer,
     },
-    room::{Arrival, SessionToken},
+    room::SessionToken,
     util::key_order::KeyOrder,
 };
 

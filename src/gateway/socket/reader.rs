@@ -27,9 +27,10 @@ use super::{
     transfer::{Incoming, busy},
 };
 use crate::{
+    connection::write_batch::write_after,
     gateway::shared::Shared,
     protocol::{ErrorCode, MESSAGE_BYTES_MAX, Packet, check_message, encode_echo, heartbeat_number, message},
-    room::{Connection, Outgoing, PROOF_MAX, write_after},
+    room::{Connection, Outgoing, PROOF_MAX},
 };
 
 /// Approximate memory limit for a connection's pending calls, queued here or in a room's mailbox. A single call may

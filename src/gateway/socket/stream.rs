@@ -32,7 +32,10 @@ use tokio_tungstenite::tungstenite::protocol::frame::{
 use tokio_util::either::Either;
 
 use super::transfer::Transfers;
-use crate::room::{Buffered, DirectSocket, Outgoing, is_left_message};
+use crate::{
+    connection::{Buffered, DirectSocket},
+    room::{Outgoing, is_left_message},
+};
 
 /// A connection before its upgrade. One type covers TCP and TLS, so that hyper is instantiated only once.
 pub(in crate::gateway) type HttpStream = Either<TcpStream, Box<TlsStream<TcpStream>>>;

@@ -49,14 +49,33 @@ use tokio::{
     time::Instant,
 };
 
-pub(crate) use end::disposal::unregister;
+use super::{
+    HostedRoom, RoomContext, RoomError, RoomHandle, SaveConfig, Way,
+    core::{Ended, RoomCore},
+    error::is_loss,
+    faults::watchdog::WatchedRoom,
+    requests::Receipts,
+    reserved::REMOTE_REQUEST,
+    saves::Reason,
+    shared::{
+        Shared,
+        memory::{Counted, Stage},
+    },
+};
+use crate::{
+    adapter::RunOrigin,
+    connection::write_batch,
+    health::ProblemGuard,
+    model::{PlayerId, SeatId},
+    room::effect::Effect,
+    util::{lifo_slot, log_limit::log_limited},
+};
 use end::{
     empty_room::{EmptyRoom, WhenEmpty},
     ended_room::EndedRoom,
     pending_end::PendingEnd,
 };
 use gate::{Activity, Gate, view_health::ViewHealth};
-pub(crate) use hooks::hook::HOOK_LIMIT;
 use hooks::{
     guard::{HookOf, guard_call},
     hook::Hook,
@@ -69,39 +88,22 @@ use input::{
     countdown::Countdown,
     timers::{Timer, Timers},
 };
-pub(crate) use input::{
-    command::{Leaver, MAILBOX_CAPACITY, MoveOrder, MoveProgress, PlayerJoin, Purpose, RoomCommand, SeatEntry, Stop},
-    mailbox::{Mailbox, WeakMailbox},
-};
-use ownership::lease::{wait_for_abandon, wait_for_stop};
-use ownership::move_in::FormerOwner;
-pub(crate) use ownership::{
-    move_in::{leave_to_others, park_failed},
-    start::Start,
+use ownership::{
+    lease::{wait_for_abandon, wait_for_stop},
+    move_in::FormerOwner,
 };
 use players::{desertion::Desertion, rollback::Rollback};
 use storage::{copying::Copying, record::Record};
 
-use super::{
-    HostedRoom, RoomContext, RoomError, RoomHandle, SaveConfig, Way,
-    core::{Ended, RoomCore},
-    error::is_loss,
-    faults::watchdog::WatchedRoom,
-    output::write_batch,
-    requests::Receipts,
-    reserved::REMOTE_REQUEST,
-    saves::Reason,
-    shared::{
-        Shared,
-        memory::{Counted, Stage},
-    },
+pub(crate) use end::disposal::unregister;
+pub(crate) use hooks::hook::HOOK_LIMIT;
+pub(crate) use input::{
+    command::{Leaver, MAILBOX_CAPACITY, MoveOrder, MoveProgress, PlayerJoin, Purpose, RoomCommand, SeatEntry, Stop},
+    mailbox::{Mailbox, WeakMailbox},
 };
-use crate::{
-    adapter::RunOrigin,
-    health::ProblemGuard,
-    model::{PlayerId, SeatId},
-    room::effect::Effect,
-    util::{lifo_slot, log_limit::log_limited},
+pub(crate) use ownership::{
+    move_in::{leave_to_others, park_failed},
+    start::Start,
 };
 
 /// How long a room keeps its thread while commands wait. Tokio alone would let it handle over a hundred slow ones.

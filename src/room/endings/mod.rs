@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::{
-    Connection, Outgoing, SessionToken,
+    SessionToken,
     core::RoomCore,
     output::{
         outbox::Outbox,
@@ -36,6 +36,7 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter, retry_for},
     clock::millis,
+    connection::{Connection, Outgoing},
     model::{PlayerId, RoomId, SeatId, TokenHash},
     protocol::message::MISSED,
     registry::{ENDING_MARK, ENDING_MARK_MS, EndingRank, NewEndings, Rejection},

@@ -11,9 +11,10 @@ use super::{Ending, Endings, PlayerEnding, missed_message};
 use crate::{
     adapter::{AdapterResult, Backend},
     codec,
+    connection::Outgoing,
     model::{PlayerId, RoomId, SeatId, TokenHash},
     registry::EndingRank,
-    room::{Outgoing, output::packets::restored_message},
+    room::output::packets::restored_message,
     util::log_limit::log_limited,
 };
 

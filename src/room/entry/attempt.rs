@@ -12,8 +12,9 @@ use super::{
     token::SessionToken,
 };
 use crate::{
+    connection::Connection,
     model::{Names, Public, RoomId, SeatId, ServerId},
-    room::{Connection, JoinError, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder, RoomBudget},
+    room::{JoinError, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder, RoomBudget},
     util::key_order::KeyOrder,
 };
 

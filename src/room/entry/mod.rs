@@ -11,8 +11,9 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Connection, JoinError, Outgoing};
+use super::JoinError;
 use crate::{
+    connection::{Connection, Outgoing},
     model::{
         InternalName, Metadata, Names, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatId, ServerId,
     },

@@ -9,10 +9,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     adapter::DistributedAdapter,
+    connection::{Connection, ConnectionId},
     model::RoomId,
     protocol::message::{ERROR, REQUEST},
     room::{
-        Connection, ConnectionId, Forwarded, JoinedRoom, Player, RoomHandle,
+        Forwarded, JoinedRoom, Player, RoomHandle,
         actor::Leaver,
         core::Ended,
         player_message::{PlayerMessage, Unhandled},

@@ -5,11 +5,9 @@
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    connection::Outgoing,
-    recent::{Log, RecentPacket},
-};
+use super::recent::{Log, RecentPacket};
 use crate::{
+    connection::Outgoing,
     protocol::{Acknowledgement, SendRange},
     util::test_mode::NodeRng,
 };

@@ -4,16 +4,15 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::protocol::{CAMEL_CASE, CallId, JoinRoomOutput};
-use crate::room::JoinedRoom;
 use crate::{
+    connection::{Connection, Outgoing},
     model::{RoomId, RoomRegistration},
     protocol::{
-        Acknowledgement, HANDLED, RedirectMessage, UNCERTAIN_SENDS,
+        Acknowledgement, CAMEL_CASE, CallId, HANDLED, JoinRoomOutput, RedirectMessage, UNCERTAIN_SENDS,
         message::{LEFT, REDIRECT, RESTORED, ROOM_MESSAGE},
     },
     room::{
-        Connection, Outgoing,
+        JoinedRoom,
         effect::{Effects, Problem},
     },
     state::Patch,

@@ -12,16 +12,14 @@ use super::{
     outgoing::TIMEOUT_MAX,
 };
 use crate::{
+    connection::Outgoing,
     model::PlayerId,
     protocol::{
         RequestError, RequestMessage, lenient,
         message::{ERROR, RESPONSE},
         not_handled,
     },
-    room::{
-        Effect, Outgoing, Player, Problem, RoomContext, RoomError, faults::panic_history,
-        output::packets::written_message,
-    },
+    room::{Effect, Player, Problem, RoomContext, RoomError, faults::panic_history, output::packets::written_message},
     util::{json_text::message_json, log_limit::log_limited},
 };
 

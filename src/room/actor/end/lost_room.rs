@@ -6,9 +6,10 @@ use tokio::time::Instant;
 
 use crate::{
     adapter::Consistency,
+    connection::Connection,
     model::{PlayerId, RoomEpoch, RoomRegistration},
     room::{
-        Connection, Ending,
+        Ending,
         actor::RoomActor,
         output::packets::{left_message, redirect_message},
         shared::Shared,

@@ -9,9 +9,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     adapter::AdapterResult,
+    connection::{Connection, ConnectionId},
     model::{Epoch, PlayerId, RoomUpdate, SeatGrant, SeatId, ServerEpoch, ServerId},
     room::{
-        AdmissionError, Connection, ConnectionId, JoinError, JoinedRoom, MigrationError, Responder, RoomError, Way,
+        AdmissionError, JoinError, JoinedRoom, MigrationError, Responder, RoomError, Way,
         actor::WorkOutput,
         entry::token::SessionToken,
         migration::Forwarded,

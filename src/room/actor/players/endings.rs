@@ -4,9 +4,10 @@ use std::{collections::HashMap, sync::Arc};
 
 use crate::{
     adapter::Consistency,
+    connection::Connection,
     model::{PlayerId, RoomId, Seat, SeatId, SeatState, TokenHash},
     room::{
-        Connection, LastView, Player, Received, SessionToken, Way,
+        LastView, Player, Received, SessionToken, Way,
         actor::{Hook, HookOf, RoomActor, guard_call},
         endings::{self, Endings, PlayerEnding},
         output::packets::left_message,

@@ -6,11 +6,12 @@ use tokio::time::Instant;
 use crate::{
     adapter::AdapterError,
     clock::millis,
+    connection::{Connection, arrival::Arrival},
     model::{PlayerId, SeatConfirmation, SeatId},
     protocol::REPLACED,
     registry::{MOVE_GRACE_MS, Rejection},
     room::{
-        Arrival, Connection, JoinError, JoinedRoom, Player, RoomError, Way,
+        JoinError, JoinedRoom, Player, RoomError, Way,
         actor::{
             Hook, PlayerJoin, RoomActor, SeatEntry,
             input::command::{Done, Returned},

@@ -3,9 +3,10 @@
 use tokio::time::Instant;
 
 use crate::{
+    connection::{ConnectionId, disconnect_cause::DisconnectCause},
     model::{PlayerId, SeatId},
     room::{
-        ConnectionId, DisconnectCause, Player,
+        Player,
         actor::{Countdown, Hook, Leaver, RoomActor},
         output::packets::left_message,
     },

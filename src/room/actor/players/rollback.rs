@@ -7,10 +7,11 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use crate::{
+    connection::{Connection, Outgoing},
     model::SeatId,
     protocol::message::SAVED,
     room::{
-        Connection, Outgoing, Player,
+        Player,
         actor::{RoomActor, ownership::begin::MOVE_GRACE},
         output::packets::restored_message,
     },

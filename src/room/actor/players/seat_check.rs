@@ -9,9 +9,10 @@ use tokio::time::timeout;
 
 use crate::{
     adapter::{AdapterError, retry},
+    connection::disconnect_cause::DisconnectCause,
     model::{Epoch, PlayerId, RoomId},
     room::{
-        DisconnectCause, JoinError, Player, Way,
+        JoinError, Player, Way,
         actor::{
             PlayerJoin, RoomActor,
             input::command::{Done, SeatCheck},

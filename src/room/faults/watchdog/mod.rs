@@ -31,12 +31,10 @@ use tokio::{
 
 use self::{own_time::ThreadStat, slow_hooks::SlowHooks};
 use crate::{
+    connection::write_batch::{self, Batch},
     health::Health,
     model::{RoomId, RoomType},
-    room::{
-        core::RoomCore,
-        output::write_batch::{self, Batch},
-    },
+    room::core::RoomCore,
     util::{lifo_slot, task::spawn, threads},
 };
 

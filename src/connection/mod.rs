@@ -1,4 +1,9 @@
-//! The send queue of one player's connection.
+//! One player's connection as rooms see it: its send queue, and how its writes are batched.
+
+pub(crate) mod arrival;
+pub(crate) mod disconnect_cause;
+pub(crate) mod gathering;
+pub(crate) mod write_batch;
 
 use std::{
     fmt,
@@ -22,14 +27,10 @@ use tokio::sync::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    arrival::Arrival,
-    write_batch::{self, Flush},
-};
+use self::{arrival::Arrival, disconnect_cause::DisconnectCause, write_batch::Flush};
 use crate::{
     model::{KeptLogin, ServerId},
     protocol::{Acknowledgement, Packet, message::UNCERTAIN},
-    room::DisconnectCause,
 };
 
 /// How many bytes a send queue holds, unless configured otherwise.

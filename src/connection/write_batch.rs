@@ -25,13 +25,13 @@ thread_local! {
 }
 
 /// A socket with buffered messages.
-pub(super) trait Flush: Send + Sync {
+pub(crate) trait Flush: Send + Sync {
     /// Writes the buffered messages without blocking.
     fn flush(&self);
 }
 
 #[derive(Default)]
-pub(in crate::room) struct Batch(Mutex<Waiting>);
+pub(crate) struct Batch(Mutex<Waiting>);
 
 #[derive(Default)]
 struct Waiting {
@@ -43,7 +43,7 @@ struct Waiting {
 
 /// Schedules a flush of the socket. If the caller is not in a Tokio task, flushes at once, because a scheduled flush
 /// might never run after `block_on` returns.
-pub(super) fn add(socket: Arc<dyn Flush>) {
+pub(crate) fn add(socket: Arc<dyn Flush>) {
     let Some(batch) = task::try_id().and_then(|_| BATCH.try_with(Arc::clone).ok()) else { return socket.flush() };
     let mut waiting = batch.0.lock();
     waiting.sockets.push(socket);
@@ -70,7 +70,7 @@ pub(crate) fn write() {
 }
 
 /// Writes this thread's batch if it is older than `WAIT_MAX`.
-pub(in crate::room) fn write_if_due() {
+pub(crate) fn write_if_due() {
     BATCH.with(|batch| {
         if batch.is_due() {
             batch.write();
@@ -79,7 +79,7 @@ pub(in crate::room) fn write_if_due() {
 }
 
 /// Returns this thread's batch, so that another thread can flush it while this one is blocked.
-pub(in crate::room) fn of_this_thread() -> Arc<Batch> {
+pub(crate) fn of_this_thread() -> Arc<Batch> {
     BATCH.with(Arc::clone)
 }
 
