@@ -25,6 +25,7 @@ pub use crate::{
         death_report::DeathReport,
         lost_room::{LostRoom, Recovery},
     },
+    calls::health_finding::HealthFinding,
     health::ProblemKind,
     model::{
         encoding::sleep::Sleep,
@@ -45,11 +46,11 @@ pub use crate::{
         service_call::{BacklogSummary, CallChange, CallContent, CallPlaces, CallUpdate, ServiceCall, StoredCall},
         sleep_rules::SleepRule,
     },
-    room::shared::health_finding::HealthFinding,
     state::Tape,
     util::threads::do_everything_here,
 };
 use crate::{clock::Clock, model::RoomId, registry::Registry};
+
 #[cfg(feature = "gateway")]
 pub use crate::{
     matchmaking::entrance::{QueueEntrance, Search},

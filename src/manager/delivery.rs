@@ -15,16 +15,15 @@ use super::{
 };
 use crate::{
     adapter::Consistency,
-    clock::millis,
-    model::{RoomId, RoomPhase, RoomRegistration},
-    room::{
-        InvalidRoomType, JoinError, RequestError, ServiceError, ServiceRequest,
-        requests::{
-            Receipt, Request,
-            durable::{AGE_MAX, Envelope, Response, TO_ROOMS, TOO_OLD, client_of},
-        },
+    calls::{
+        durable::{AGE_MAX, Envelope, Response, TO_ROOMS, TOO_OLD, client_of},
+        receipts::Receipt,
+        request::Request,
         waker::{Cause, check_target, lacks_room},
     },
+    clock::millis,
+    model::{RoomId, RoomPhase, RoomRegistration},
+    room::{InvalidRoomType, JoinError, RequestError, ServiceError, ServiceRequest},
     util::crash_point::crash_point,
 };
 

@@ -20,8 +20,8 @@ use crate::{
     adapter::{
         AdapterResult, CLAIM_REQUEST, CLAIMED, Consistency, EventItem, EventStream, HEARTBEAT_REQUEST, witnessed_end,
     },
+    calls::peers::PeerMessage,
     model::{DistributedEvent, EventKind, EventPayload, RoomEpoch, RoomId, RoomKind, ServerId},
-    room::peers::PeerMessage,
     util::task::spawn,
 };
 
@@ -192,7 +192,7 @@ impl Events {
             PeerMessage::Health(report) if *sender != self.local.options.server_id => {
                 self.health_reports.set(sender, Some(report));
             }
-            PeerMessage::Export { transfer, message: crate::room::peers::ExportStep::Request(room), .. } => {
+            PeerMessage::Export { transfer, message: crate::calls::peers::ExportStep::Request(room), .. } => {
                 super::room_files::live_state::answer(Arc::clone(&self.hosting), sender.clone(), transfer, room);
             }
             _ => {}

@@ -4,8 +4,9 @@ use serde::Serialize;
 
 use super::{DistributedRoomManager, local_server::Phase};
 use crate::{
+    calls::services::Handler,
     model::RoomId,
-    room::{InvalidRoomType, ServiceError, ServiceRequest, services::Handler},
+    room::{InvalidRoomType, ServiceError, ServiceRequest},
 };
 
 impl DistributedRoomManager {

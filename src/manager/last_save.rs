@@ -18,13 +18,11 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use super::local_server::LocalServer;
 use crate::{
     adapter::{AdapterError, AdapterResult, EventItem, EventStream},
+    calls::peers::{PeerMessage, Peers},
     health::{HealthProblem, ProblemGuard, ProblemKind},
     model::{EventKind, RoomId, ServerId, ServerRegistration},
     registry::ROOMS_NAMED_MAX,
-    room::{
-        RoomHandle,
-        peers::{PeerMessage, Peers},
-    },
+    room::RoomHandle,
     util::task::spawn,
 };
 

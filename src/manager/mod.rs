@@ -98,6 +98,7 @@ use self::{
 };
 use crate::{
     adapter::{AdapterResult, Consistency, DistributedAdapter},
+    calls::{dispatcher::Dispatcher, peers::Peers, reserved::check_message_type, services::Caller, waker::Waker},
     health::Health,
     model::{PlayerId, RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
     room::{
@@ -105,10 +106,6 @@ use crate::{
         admission::ADMISSIONS_MAX,
         faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
         migration::LeftToOthers,
-        peers::Peers,
-        requests::Dispatcher,
-        reserved::check_message_type,
-        services::Caller,
         shared::{
             Shared,
             departures::Departures,
@@ -127,7 +124,6 @@ use crate::{
             tally::RoomTally,
             tick_slots::TickSlots,
         },
-        waker::Waker,
         work::ServerWork,
     },
 };
@@ -231,7 +227,7 @@ impl DistributedRoomManager {
             give_back_within: options.migration_timeout / 3 * 2,
         };
         shared.values.insert(shared.caller.table.clone());
-        shared.values.insert(crate::room::services::LastLoss::default());
+        shared.values.insert(crate::calls::services::LastLoss::default());
         let local = Arc::new(LocalServer {
             adapter,
             attributes: Mutex::new(options.registration().metadata),
@@ -448,7 +444,7 @@ impl DistributedRoomManager {
 
     /// Like `send_to_remote_room`, but allows internal message types and room ids.
     pub(crate) async fn send_internal(&self, room_id: &RoomId, message_type: &str, data: Value) -> AdapterResult<()> {
-        use crate::room::waker::{IfMissing, send_internal};
+        use crate::calls::waker::{IfMissing, send_internal};
         send_internal(self.parts.local.adapter.as_ref(), room_id, message_type, &data, IfMissing::Create).await
     }
 }

@@ -14,15 +14,15 @@ use tokio::time::{Instant, sleep, timeout};
 use super::hosting::Hosting;
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, EventFilter, EventItem, EventStream, HeldLock},
-    manager::DistributedRoomManager,
-    model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomClaim, RoomId, RoomRegistration, ServerId},
-    registry::Rejection,
-    room::{
-        RoomHandle,
+    calls::{
         peers::PeerMessage,
         reserved::ORDER,
         waker::{IfMissing, claim_anywhere, send_internal},
     },
+    manager::DistributedRoomManager,
+    model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomClaim, RoomId, RoomRegistration, ServerId},
+    registry::Rejection,
+    room::RoomHandle,
     util::task::spawn,
 };
 

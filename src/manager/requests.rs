@@ -6,8 +6,9 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{DistributedRoomManager, local_server::Phase};
 use crate::{
+    calls::{answer::Asked, request::Request},
     protocol::RequestError,
-    room::requests::{Asked, Request, read_outcome},
+    room::requests::read_outcome,
 };
 
 impl DistributedRoomManager {

@@ -9,12 +9,12 @@ use tokio::{sync::Semaphore, time::timeout};
 use super::{hosting::Hosting, operators::carry_out};
 use crate::{
     adapter::{AdapterResult, Consistency, retry},
-    model::{DistributedEvent, EventPayload, PlayerId, RoomId},
-    room::{
-        actor::MAILBOX_CAPACITY,
+    calls::{
         reserved::{FORWARDED, ORDER},
         waker::{Message, log_dropped},
     },
+    model::{DistributedEvent, EventPayload, PlayerId, RoomId},
+    room::actor::MAILBOX_CAPACITY,
     util::{log_limit::log_limited, task::spawn},
 };
 

@@ -14,8 +14,8 @@ use super::{
     local_server::LocalServer,
 };
 use crate::{
+    calls::peers::PeerMessage,
     health::{HealthProblem, ProblemKind},
-    room::peers::PeerMessage,
 };
 
 /// Time between two reads of the heartbeat of a server that is not reached.

@@ -8,13 +8,14 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::{DistributedRoomManager, RoomOrder, hosting::start::Milestone, refusal::refusal, seed::Seed};
 use crate::{
     adapter::Consistency,
-    model::{RoomId, RoomRegistration, RoomState},
-    room::{
-        JoinError, RequestError,
-        requests::{Receipt, Request, read_outcome},
+    calls::{
+        receipts::Receipt,
+        request::Request,
         reserved::ORDER,
         waker::{IfMissing, claim_anywhere, send_internal},
     },
+    model::{RoomId, RoomRegistration, RoomState},
+    room::{JoinError, RequestError, requests::read_outcome},
     util::backoff::Backoff,
 };
 

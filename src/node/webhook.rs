@@ -19,13 +19,11 @@ use ureq::{
 
 use super::{config::WebhookConfig, key_download::tls_config, key_proxy::proxy_for};
 use crate::{
+    calls::durable::{Envelope, Response, TO_WEBHOOK},
     clock::Clock,
     manager::DistributedRoomManager,
     protocol::lenient,
-    room::{
-        InvalidRoomType, ServiceError, ServiceRequest,
-        requests::durable::{Envelope, Response, TO_WEBHOOK},
-    },
+    room::{InvalidRoomType, ServiceError, ServiceRequest},
     util::{log_limit::log_limited, threads},
 };
 

@@ -13,9 +13,10 @@ use serde_json::{Value, json};
 use super::{OpsState, failure};
 use crate::{
     adapter::AdapterResult,
+    calls::durable,
     model::RoomId,
     registry::{CALL_PAGE, CallChange, Rejection, StoredCall},
-    room::{ServiceRequest, requests::durable},
+    room::ServiceRequest,
 };
 
 /// The requests of one service that an action is about.

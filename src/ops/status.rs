@@ -14,10 +14,10 @@ use tokio::time::timeout;
 use super::{ClusterStatus, OpsState, access::SeesNames};
 use crate::{
     adapter::{Consistency, StoreStatus, Totals},
+    calls::health_finding::HealthFinding,
     health::ProblemKind,
     model::{ServerId, ServerRegistration},
     registry::Format,
-    room::HealthFinding,
 };
 
 /// The timeout for reading the registry; the operators' page waits 5 s for the whole status.

@@ -24,6 +24,7 @@ use super::{
     usage::RoomUsage,
 };
 use crate::{
+    calls::services::CallingRoom,
     clock::Clock,
     connection::{Connection, ConnectionId, Outgoing},
     model::{Epoch, Metadata, PlayerId, RoomEpoch, RoomId, RoomKind, RoomRegistration, RoomType, RoomUpdate, SeatId},
@@ -187,6 +188,16 @@ impl fmt::Display for Ended {
             },
             Self::Lost(reason) => write!(f, "lost: {reason}"),
         }
+    }
+}
+
+impl CallingRoom for RoomCore {
+    fn has_ended(&self) -> bool {
+        self.ended.get().is_some()
+    }
+
+    fn gone(&self) -> &CancellationToken {
+        &self.gone
     }
 }
 

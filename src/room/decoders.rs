@@ -1,11 +1,10 @@
 //! Decoders of the room messages between servers, for fuzz tests.
 
-use super::{
-    Forwarded, RoomOrder,
-    entry::token::SessionToken,
-    requests::{Receipt, RemoteAnswer, RemoteRequest},
+use super::{Forwarded, RoomOrder, entry::token::SessionToken};
+use crate::{
+    calls::{answer::RemoteAnswer, dispatcher::RemoteRequest, receipts::Receipt},
+    codec::{Decoder, json_decoder},
 };
-use crate::codec::{Decoder, json_decoder};
 
 pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("room-request", json_decoder::<RemoteRequest>),

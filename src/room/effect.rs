@@ -13,12 +13,10 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc::UnboundedSender, oneshot};
 
-use super::{
-    HookWork, RoomError,
-    requests::{OpenRequest, RemoteAnswer},
-};
+use super::{HookWork, RoomError};
 use crate::{
     adapter::RawSnapshot,
+    calls::{answer::RemoteAnswer, request::OpenRequest},
     model::{PlayerId, RoomId, RoomUpdate},
 };
 

@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     adapter::MemoryAdapter,
+    calls::waker::Waker,
     clock::Clock,
     connection::{Connection, SendQueue, arrival::Arrival},
     model::{
@@ -72,7 +73,7 @@ impl Stage {
         let outbox = Arc::new(Outbox::new(Arc::new(LeaseDeadline::new(clock.clone()))));
         let core = Arc::new(RoomCore::new(&record, config, clock, shared, outbox, asked));
         let adapter = Arc::new(MemoryAdapter::default());
-        let waker = Arc::new(super::waker::Waker::new(Arc::clone(&adapter) as _));
+        let waker = Arc::new(Waker::new(Arc::clone(&adapter) as _));
         let context = RoomContext::new(Arc::clone(&core), adapter, waker);
         Ok(Self { context, core, effects, seats: 0 })
     }

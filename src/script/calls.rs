@@ -17,12 +17,10 @@ use super::{
     warnings::Warning,
 };
 use crate::{
+    calls::durable::{Envelope, TO_ROOMS, TO_WEBHOOK},
     clock::millis,
     model::{PlayerId, RoomId},
-    room::{
-        RoomContext,
-        requests::durable::{Envelope, TO_ROOMS, TO_WEBHOOK},
-    },
+    room::RoomContext,
 };
 
 /// About what a call keeps in memory beside its arguments, and a broadcast for each player.

@@ -3,10 +3,12 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::room::{
-    RequestError, RoomContext,
-    requests::durable::{Envelope, Response, TO_ROOMS, TO_WEBHOOK},
-    services::Wait,
+use crate::{
+    calls::{
+        durable::{Envelope, Response, TO_ROOMS, TO_WEBHOOK},
+        services::Wait,
+    },
+    room::{RequestError, RoomContext},
 };
 
 /// Sends a script's request. `then` gets the argument of `onAnswer`, as JSON.

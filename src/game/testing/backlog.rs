@@ -5,8 +5,9 @@ use std::{fmt, sync::Arc, time::Duration};
 use futures_util::{FutureExt, future::BoxFuture};
 
 use crate::{
+    calls::{answer::Outcome, services::retry_pause},
     registry::ServiceCall,
-    room::{RoomContext, ServiceError, ServiceRequest, requests::Outcome, services::retry_pause},
+    room::{RoomContext, ServiceError, ServiceRequest},
 };
 
 #[derive(Default)]

@@ -6,12 +6,10 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::{
+    calls::services::{Handler, ServiceTable},
     game::{Room, TestRoom},
     model::RoomId,
-    room::{
-        ServiceError, ServiceRequest, SharedValues,
-        services::{Handler, ServiceTable},
-    },
+    room::{ServiceError, ServiceRequest, SharedValues},
 };
 
 /// What a [`TestRoom`] gets from its server: `TestRoom::<Arena>::builder().share(database).create(Value::Null)`.

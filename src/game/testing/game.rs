@@ -5,10 +5,11 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 use serde::Serialize;
 
 use crate::{
+    calls::services::Handler,
     game::{Room, define, define_kind},
     manager::DistributedRoomManager,
     model::RoomKind,
-    room::{InvalidRoomType, ServiceError, ServiceRequest, services::Handler},
+    room::{InvalidRoomType, ServiceError, ServiceRequest},
 };
 
 type Define = fn(&DistributedRoomManager, &str) -> Result<(), InvalidRoomType>;

@@ -7,13 +7,15 @@ use serde_json::{Value, json};
 
 use super::backlog::TestBacklog;
 use crate::{
+    calls::{
+        answer::{Outcome, ReturnAddress},
+        dispatcher::RemoteRequest,
+        request::{OpenRequest, Request},
+    },
     game::{Room, TestRoom},
     model::{PlayerId, ServerId},
     protocol::{RequestError, message::RESPONSE, read_response},
-    room::{
-        Effect, HostedRoom, RoomRequest,
-        requests::{OpenRequest, Outcome, RemoteRequest, Request, ReturnAddress, read_outcome},
-    },
+    room::{Effect, HostedRoom, RoomRequest, requests::read_outcome},
 };
 
 type Answer = Result<Value, RequestError>;

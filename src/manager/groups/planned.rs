@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{Groups, check_players, repeated::Tokens, too_large};
 use crate::{
     adapter::{AdapterError, Consistency},
+    calls::waker::{Cause, claim_anywhere},
     manager::{
         DistributedRoomManager,
         hosting::start::Milestone,
@@ -21,7 +22,6 @@ use crate::{
     room::{
         GroupRequest, GroupSeats, JoinError,
         entry::{policy::ROOMS_TRIED_MAX, token::SessionToken},
-        waker::{Cause, claim_anywhere},
     },
     util::{
         crash_point::crash_point,

@@ -15,8 +15,8 @@ use tokio::time::timeout;
 use super::DistributedRoomManager;
 use crate::{
     adapter::{AdapterResult, Freshness},
+    calls::health_finding::{HealthFinding, merge},
     health::ProblemKind,
-    room::shared::health_finding::{HealthFinding, merge},
 };
 
 impl DistributedRoomManager {

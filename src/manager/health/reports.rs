@@ -10,16 +10,16 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     adapter::StoreStatus,
+    calls::{
+        health_finding::{HealthFinding, merge},
+        peers::{HealthReport, PeerMessage},
+        services::LastLoss,
+    },
     clock::millis,
     health::{HealthProblem, ProblemKind},
     manager::local_server::LocalServer,
     model::ServerId,
     registry::limits,
-    room::{
-        peers::{HealthReport, PeerMessage},
-        services::LastLoss,
-        shared::health_finding::{HealthFinding, merge},
-    },
 };
 
 /// Interval between a server's reports. It is longer in a large fleet on Redis.

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     adapter::{StoreStatus, Totals},
+    calls::health_finding::HealthFinding,
     health::ProblemKind,
     manager::hosting::orphans::is_reserved,
     model::{RoomId, RoomKind, RoomType, ServerRegistration},
     registry::{BacklogSummary, RoomGroup, RoomSurvey, StoreLevel},
-    room::shared::health_finding::HealthFinding,
     util::gather::Gather,
 };
 

@@ -9,13 +9,13 @@ use tokio::time::{Instant, timeout};
 use super::Hosting;
 use crate::{
     adapter::Consistency,
+    calls::{
+        answer::{Outcome, RemoteAnswer},
+        peers::{PeerMessage, StartQuestion},
+    },
     manager::refusal::refusal,
     model::{RoomEpoch, RoomRegistration, RoomState},
-    room::{
-        JoinError, RequestError, RoomError,
-        peers::{PeerMessage, StartQuestion},
-        requests::{Outcome, RemoteAnswer},
-    },
+    room::{JoinError, RequestError, RoomError},
     util::backoff::Backoff,
 };
 

@@ -14,9 +14,9 @@ use tokio::time::sleep;
 use super::Hosting;
 use crate::{
     adapter::{AdapterResult, Consistency},
+    calls::peers::PeerMessage,
     model::{Metadata, RoomId, RoomQuery, RoomType, ServerId, ServerRegistration},
     registry::RoomSurvey,
-    room::peers::PeerMessage,
 };
 
 const ABSENT_WAIT: Duration = Duration::from_secs(5);

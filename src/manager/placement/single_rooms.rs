@@ -3,10 +3,11 @@
 use super::{PendingGuard, Placement};
 use crate::{
     adapter::{AdapterError, AdapterResult, Creator, Freshness},
+    calls::single,
     manager::{DistributedRoomManager, refusal::refusal},
     model::{RoomId, RoomRegistration, RoomType, ServerRegistration},
     registry::Rejection,
-    room::{Hostable, InvalidRoomType, JoinError, JoinTarget, RoomConfig, single},
+    room::{Hostable, InvalidRoomType, JoinError, JoinTarget, RoomConfig},
 };
 
 impl DistributedRoomManager {

@@ -9,12 +9,10 @@ use tokio::{sync::mpsc::UnboundedReceiver, time::timeout};
 
 use crate::{
     adapter::{Consistency, decode_with_order},
+    calls::peers::{Awaiting, ExportStep, PeerMessage, Peers, Subject},
     manager::hosting::Hosting,
     model::{RoomEpoch, RoomSnapshot, ServerId},
-    room::{
-        RoomError,
-        peers::{Awaiting, ExportStep, PeerMessage, Peers, Subject},
-    },
+    room::RoomError,
     util::{key_order::KeyOrder, task::spawn},
 };
 

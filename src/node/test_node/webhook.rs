@@ -7,12 +7,10 @@ use serde_json::{Value, json, value::RawValue};
 
 use super::pipe::{Input, write};
 use crate::{
+    calls::durable::{Envelope, TO_WEBHOOK},
     manager::DistributedRoomManager,
     node::webhook::{SERVICE, answer, event},
-    room::{
-        InvalidRoomType, ServiceError, ServiceRequest,
-        requests::durable::{Envelope, TO_WEBHOOK},
-    },
+    room::{InvalidRoomType, ServiceError, ServiceRequest},
 };
 
 pub(super) fn define(manager: &DistributedRoomManager, input: &Arc<Input>) -> Result<(), InvalidRoomType> {

@@ -54,8 +54,6 @@ use super::{
     core::{Ended, RoomCore},
     error::is_loss,
     faults::watchdog::WatchedRoom,
-    requests::Receipts,
-    reserved::REMOTE_REQUEST,
     saves::Reason,
     shared::{
         Shared,
@@ -64,6 +62,7 @@ use super::{
 };
 use crate::{
     adapter::RunOrigin,
+    calls::{receipts::Receipts, reserved::REMOTE_REQUEST},
     connection::write_batch,
     health::ProblemGuard,
     model::{PlayerId, SeatId},

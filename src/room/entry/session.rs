@@ -9,6 +9,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     adapter::DistributedAdapter,
+    calls::{
+        reserved::FORWARDED,
+        waker::{IfMissing, send_internal},
+    },
     connection::{Connection, ConnectionId},
     model::RoomId,
     protocol::message::{ERROR, REQUEST},
@@ -18,9 +22,7 @@ use crate::{
         core::Ended,
         player_message::{PlayerMessage, Unhandled},
         requests::reject,
-        reserved::FORWARDED,
         shared::Shared,
-        waker::{IfMissing, send_internal},
     },
 };
 

@@ -8,12 +8,15 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{
-    Outcome, ReturnAddress,
-    history::{Entry, History},
-    receipts::Receipt,
+use super::history::{Entry, History};
+use crate::{
+    calls::{
+        answer::{Outcome, ReturnAddress},
+        receipts::Receipt,
+    },
+    model::PlayerId,
+    protocol::json_bytes,
 };
-use crate::{model::PlayerId, protocol::json_bytes};
 
 /// Size limit of all cached answers, in bytes. Above it, the sender that uses the most space loses its oldest answer.
 const ANSWERS_BYTES_MAX: usize = 128 * 1024;

@@ -4,9 +4,11 @@ use std::{borrow::Cow, collections::BTreeMap, ops::Range, time::Duration};
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::protocol::json_bytes;
-
-use super::{Outcome, ReturnAddress, answer::outcome_bytes, id_set::IdSet};
+use super::id_set::IdSet;
+use crate::{
+    calls::answer::{Outcome, ReturnAddress, outcome_bytes},
+    protocol::json_bytes,
+};
 
 /// Maximum number of cached answers per sender.
 const ANSWERS_MAX: usize = 256;

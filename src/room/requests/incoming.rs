@@ -5,13 +5,15 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{
-    Outcome, Receipt, RemoteAnswer, RemoteRequest, ReturnAddress, RoomRequest,
-    dispatcher::RECEIPT,
-    handled::{Admission, Arrival, KEEP_MARGIN, REMOTE_SENDERS_MAX, RequestKey, Sender},
-    outgoing::TIMEOUT_MAX,
-};
+use super::handled::{Admission, Arrival, KEEP_MARGIN, REMOTE_SENDERS_MAX, RequestKey, Sender};
 use crate::{
+    calls::{
+        answer::{Outcome, RemoteAnswer, ReturnAddress},
+        dispatcher::{RECEIPT, RemoteRequest},
+        receipts::Receipt,
+        request::TIMEOUT_MAX,
+        room_request::RoomRequest,
+    },
     connection::Outgoing,
     model::PlayerId,
     protocol::{
@@ -334,4 +336,12 @@ fn response(RequestKey { sender: Sender(_, client), id }: &RequestKey, outcome: 
         Err(error) => format!(r#"{{"client":{client},"id":{id},"error":{}}}"#, json!(error)),
     };
     written_message(RESPONSE, &content, "")
+}
+
+impl RoomRequest {
+    /// Marks an error that the game has not chosen as its answer. A durable request is then kept for the operator. Any
+    /// other sender hears a refusal.
+    pub(crate) fn failure(&self, error: RoomError) -> RoomError {
+        if self.is_durable { RequestError::TimedOut(error.to_string()).into() } else { error }
+    }
 }

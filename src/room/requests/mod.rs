@@ -8,24 +8,14 @@
 //! |---|---|
 //! | which requests a room has handled | `handled`, `history`, `id_set` |
 //! | from a request to its answer | `incoming` |
-//! | what travels | `request`, `answer` |
 //! | a room's own requests | `outgoing`, `writes`, `refusals`, `actor::gate::requests` |
-//! | those of scripts, which go through the backlog | `durable` |
-//! | when their targets may forget them | `receipts` |
-//! | transport between servers, and retries | `dispatcher` |
 
-mod answer;
-mod dispatcher;
-pub(crate) mod durable;
 mod handled;
 mod history;
 mod id_set;
 mod incoming;
 mod outgoing;
-mod receipts;
 mod refusals;
-mod request;
-mod room_request;
 mod writes;
 
 use std::{sync::Arc, time::Duration};
@@ -33,30 +23,22 @@ use std::{sync::Arc, time::Duration};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-pub(crate) use answer::Asked;
-pub(crate) use answer::Outcome;
-pub(crate) use answer::RemoteAnswer;
-pub(crate) use answer::ReturnAddress;
-pub(super) use answer::limit_answer;
-pub(crate) use dispatcher::Dispatcher;
-pub(crate) use dispatcher::RemoteRequest;
+use super::{RoomContext, RoomError};
+use crate::{
+    calls::{
+        answer::Outcome,
+        services::{PendingCalls, Unlisted},
+    },
+    protocol::{RequestError, read_answer},
+};
 use handled::HandledRequests;
+use refusals::Refusals;
+
 pub use incoming::Reply;
 pub(super) use incoming::reject;
 pub(crate) use outgoing::RestoredAnswer;
-pub(crate) use receipts::{Receipt, Receipts};
-use refusals::Refusals;
 pub(crate) use refusals::Refused;
-pub(crate) use request::OpenRequest;
-pub(crate) use request::Request;
-pub use room_request::RoomRequest;
 pub(crate) use writes::NoAnswer;
-
-use super::{
-    RoomContext, RoomError,
-    services::{PendingCalls, Unlisted},
-};
-use crate::protocol::{RequestError, read_answer};
 
 /// The request state of one room. Allocated on the first request.
 #[derive(Debug, Default, Serialize, Deserialize)]

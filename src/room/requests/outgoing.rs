@@ -6,26 +6,29 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use super::{
-    Outcome, RoomRequest, read_outcome,
+    read_outcome,
     refusals::{Refusal, Refused, Unsendable},
-    request::{Callback, OpenRequest, Request},
     writes::NoAnswer,
 };
 use crate::{
+    calls::{
+        answer::Outcome,
+        request::{Callback, OpenRequest, Request, TIMEOUT_MAX, new_client},
+        room_request::RoomRequest,
+        services::{PendingCalls, Service, ServiceTable, Wait},
+    },
     clock::millis,
     model::RoomId,
     protocol::RequestError,
     registry::CallContent,
     room::{
         Effect, RoomContext, Then,
-        services::{PendingCalls, Service, ServiceTable, Wait},
         work::{HookWork, Progress},
     },
 };
 
 /// Default request timeout. Longer than a failover with the default lease of any backend.
 const TIMEOUT: Duration = Duration::from_mins(1);
-pub(super) const TIMEOUT_MAX: Duration = Duration::from_hours(1);
 /// Per-room limits on the number and total size of unanswered requests.
 const OPEN_MAX: usize = 256;
 const OPEN_BYTES_MAX: usize = 128 * 1024;
@@ -255,9 +258,4 @@ impl Sent {
 /// Returns the number of requests and their total size in bytes.
 fn size<'a>(requests: impl Iterator<Item = &'a Request>) -> (usize, usize) {
     requests.fold((0, 0), |(count, bytes), request| (count + 1, bytes + request.bytes()))
-}
-
-/// Generates a random client name, which scopes a sequence of request ids.
-pub(super) fn new_client() -> String {
-    format!("{:016x}", rand::random::<u64>())
 }

@@ -5,8 +5,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::request::{Callback, Request};
-use crate::{model::RoomId, protocol::RequestError};
+use crate::{
+    calls::request::{Callback, Request},
+    model::RoomId,
+    protocol::RequestError,
+};
 
 /// Size limit of a room's saved refusals. Further ones still reach their closures, unless the server crashes first.
 const BYTES_MAX: usize = 256 * 1024;

@@ -4,19 +4,16 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::{
-    refusals::Unsendable,
-    request::{Callback, OpenRequest, Request},
-};
+use super::refusals::Unsendable;
 use crate::{
-    model::RoomId,
-    protocol::RequestError,
-    room::{
-        Effect, Problem, RoomContext,
-        core::RoomCore,
-        output::packets::short_name,
+    calls::{
+        durable,
+        request::{Callback, OpenRequest, Request},
         services::{LastLoss, LossReport, Service, Unlisted, Wait},
     },
+    model::RoomId,
+    protocol::RequestError,
+    room::{Effect, Problem, RoomContext, core::RoomCore, output::packets::short_name},
     util::log_limit::log_limited,
 };
 
@@ -47,7 +44,7 @@ impl RoomContext {
     ) {
         let write = self.new_write(service);
         let deliverable = match self.service_for(&write, request_type) {
-            Some(_) => super::durable::check_deliverable(service, &*self.adapter),
+            Some(_) => durable::check_deliverable(service, &*self.adapter),
             None => Err(RequestError::NotHandled(NO_SERVICE.to_owned())),
         };
         let request = match (Request::new(service, request_type, data), deliverable) {

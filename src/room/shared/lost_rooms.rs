@@ -14,9 +14,9 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::health_finding::HealthFinding;
 use crate::{
     adapter::RawSnapshot,
+    calls::health_finding::HealthFinding,
     health::ProblemKind,
     model::{Epoch, Metadata, RoomFile, RoomId, RoomType},
     util::{

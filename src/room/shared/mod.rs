@@ -16,7 +16,6 @@ pub(crate) mod dev_mode;
 pub(crate) mod disconnect_log;
 pub(crate) mod early_saves;
 pub(crate) mod failed_admissions;
-pub(crate) mod health_finding;
 pub(super) mod json_fallback;
 pub(crate) mod last_saves;
 pub(crate) mod lease_deadline;
@@ -52,14 +51,11 @@ use self::{
 use super::{
     faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
     migration::LeftToOthers,
-    peers::Peers,
-    requests::Dispatcher,
-    services::Caller,
-    waker::Waker,
     work::ServerWork,
 };
 use crate::{
     adapter::DistributedAdapter,
+    calls::{dispatcher::Dispatcher, peers::Peers, services::Caller, waker::Waker},
     clock::Clock,
     health::Health,
     model::{RoomId, ServerEpoch, ServerId},

@@ -8,6 +8,7 @@
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
+    calls::services::PendingCalls,
     clock::millis,
     model::RoomUpdate,
     room::{
@@ -22,10 +23,8 @@ use crate::{
             wait_for_stop,
         },
         core::Ended,
-        faults::panic_history::Verdict,
-        faults::restarts::Undone,
+        faults::{panic_history::Verdict, restarts::Undone},
         saves::Step,
-        services::PendingCalls,
     },
 };
 

@@ -7,13 +7,13 @@ use std::{collections::HashSet, pin::pin, sync::Arc};
 
 use crate::{
     adapter::{Pauses, retry},
+    calls::services::PendingCall,
     room::{
         Effect, Player, RoomError,
         actor::{Hook, Purpose, RoomActor, is_loss, wait_for_abandon},
         core::{Ended, RoomCore},
         endings::Endings,
         output::packets::left_message,
-        services::PendingCall,
         shared::Shared,
     },
     util::log_limit::log_limited,

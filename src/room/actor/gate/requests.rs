@@ -6,10 +6,13 @@ use futures_util::StreamExt;
 use tokio::task::JoinError;
 
 use crate::{
+    calls::{
+        answer::{Asked, RemoteAnswer},
+        request::OpenRequest,
+    },
     room::{
         actor::{Done, RoomActor},
         core::{Ended, RoomCore},
-        requests::{Asked, OpenRequest, RemoteAnswer},
         shared::Shared,
     },
     util::{
@@ -102,7 +105,7 @@ pub(in crate::room::actor) fn ask_in_background(
     spawn_detached(async move {
         let asking = async {
             match &call {
-                Some(pending) => Asked::of_service(Box::pin(shared.caller.ask(pending, &core)).await),
+                Some(pending) => Asked::of_service(Box::pin(shared.caller.ask(pending, &*core)).await),
                 None => shared.dispatcher.ask(request, Some(core.room_id.clone()), timeout, was_sent).await,
             }
         };

@@ -9,11 +9,9 @@ use tokio::{
 };
 
 use crate::{
+    calls::waker::Waker,
     model::RoomId,
-    room::{
-        effect::{Effects, MessageToRoom, Problem},
-        waker::Waker,
-    },
+    room::effect::{Effects, MessageToRoom, Problem},
     util::{log_limit::log_limited, task::spawn},
 };
 

@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::hook::Hook;
 use crate::{
+    calls::reserved::REMOTE_REQUEST,
     protocol::message::{ERROR, REQUEST},
     room::{
         Player, RoomError,
@@ -12,7 +13,6 @@ use crate::{
             blame::Origin,
             panic_history::{Input, JOIN, Refusal, Sender, Verdict},
         },
-        reserved::REMOTE_REQUEST,
     },
     util::log_limit::log_limited,
 };

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     adapter::AdapterResult,
+    calls::{answer::Asked, request::OpenRequest},
     connection::{Connection, ConnectionId},
     model::{Epoch, PlayerId, RoomUpdate, SeatGrant, SeatId, ServerEpoch, ServerId},
     room::{
@@ -17,7 +18,6 @@ use crate::{
         entry::token::SessionToken,
         migration::Forwarded,
         player_message::PlayerMessage,
-        requests::{Asked, OpenRequest},
         saves::{Reason, Unsaved},
     },
 };

@@ -9,7 +9,10 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc::{Receiver, error::TryRecvError};
 
 use super::command::RoomCommand;
-use crate::room::{core::RoomCore, shared::Shared, waker::log_dropped};
+use crate::{
+    calls::waker::log_dropped,
+    room::{core::RoomCore, shared::Shared},
+};
 
 pub(crate) struct Mailbox(Arc<Mutex<Receiver<RoomCommand>>>);
 

@@ -15,6 +15,7 @@ use super::lease::wait_for_abandon;
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, retry_for},
     bounds::HOLD_MS_MAX,
+    calls::reserved::FORWARDED,
     clock::millis,
     model::{MigrationStage, RoomClaim, RoomEpoch, RoomOffer, RoomRegistration, RoomUpdate, SeatConfirmation},
     registry::Rejection,
@@ -25,7 +26,6 @@ use crate::{
         entry::token::SessionToken,
         migration::{Forwarded, FrozenRoom, NextStep, RoomToMove, spread},
         output::packets::redirect_message,
-        reserved::FORWARDED,
         shared::Shared,
     },
     util::{crash_point::crash_point, log_limit::log_limited},

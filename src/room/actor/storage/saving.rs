@@ -15,6 +15,7 @@ use crate::{
     adapter::{
         AdapterError, AdapterResult, Consistency, DistributedAdapter, RawSnapshot, SnapshotContent, retry, retry_for,
     },
+    calls::services::{PendingCall, Risk},
     model::{PlayerSnapshot, RoomSnapshot, SavedLogins},
     platform::process::thread_cpu_time,
     registry::Rejection,
@@ -32,7 +33,6 @@ use crate::{
         effect::{Effect, Problem},
         saved_player::SavedPlayer,
         saves::{Awaited, Reason, Step, Unsaved, health::SaveFailure},
-        services::{PendingCall, Risk},
         shared::{
             Shared,
             standby::{copy_as_json, read_copy},

@@ -192,7 +192,7 @@ impl Waker {
     }
 
     /// Lets a room stay awake until its messages are sent, so that it learns of failures.
-    pub(super) fn admit_awake_sender(&self) -> Option<OwnedSemaphorePermit> {
+    pub(crate) fn admit_awake_sender(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.awake_senders).try_acquire_owned().ok()
     }
 

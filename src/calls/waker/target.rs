@@ -4,9 +4,9 @@ use rand::{RngExt, seq::SliceRandom};
 
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness},
+    calls::single,
     model::{NewRoom, RoomClaim, RoomId, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
     registry::{Rejection, may_restore},
-    room::single,
 };
 
 /// What a send does if its single or named room does not exist.

@@ -7,9 +7,9 @@ use tokio::time::{sleep, timeout};
 use super::{Caller, Service, retry_pause};
 use crate::{
     adapter::{AdapterResult, retry},
+    calls::peers::PeerMessage,
     clock::millis,
     registry::{CALL_CLAIM_MS, CallChange, StoredCall},
-    room::peers::PeerMessage,
     util::{log_limit::log_limited, test_mode},
 };
 

@@ -4,45 +4,45 @@ use std::{any::Any, fmt, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Outcome, RoomRequest};
+use super::{answer::Outcome, room_request::RoomRequest, services::PendingCall};
 use crate::{
     model::{PlayerId, RoomId},
     protocol::{RequestError, check_readable},
-    room::services::PendingCall,
 };
 
+pub(crate) const TIMEOUT_MAX: Duration = Duration::from_hours(1);
 /// Size limit of a request's type and data together.
 const REQUEST_BYTES_MAX: usize = 64 * 1024;
 
 /// An outgoing request from a room or from code outside any room, in the form that is sent and saved.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Request {
-    pub(super) client: String,
-    pub(super) id: u64,
+    pub(crate) client: String,
+    pub(crate) id: u64,
     /// The id of the sender's oldest unanswered request to this target, at the time this request was made.
-    pub(super) oldest: u64,
+    pub(crate) oldest: u64,
     /// The id of the sender's previous request to this target that is still unanswered, or 0 if there is none. A room
     /// uses one id sequence for all targets, so each target sees gaps. This value tells the target which missing ids
     /// may still arrive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) previous: Option<u64>,
-    pub(super) target: RoomId,
+    pub(crate) previous: Option<u64>,
+    pub(crate) target: RoomId,
     #[serde(rename = "type")]
-    pub(super) kind: String,
+    pub(crate) kind: String,
     /// The request's data, as JSON text.
-    pub(super) data: String,
+    pub(crate) data: String,
     /// The player whose message caused the request.
     #[serde(skip)]
-    pub(super) cause: Option<PlayerId>,
+    pub(crate) cause: Option<PlayerId>,
     /// Whether the request must not create a single or named room.
     #[serde(skip)]
     pub(crate) is_for_existing: bool,
     /// Whether the request has an idempotency key. Its target then saves, and keeps its id as long as the key lasts.
     #[serde(default, rename = "keyed", skip_serializing_if = "std::ops::Not::not")]
-    pub(super) is_keyed: bool,
+    pub(crate) is_keyed: bool,
     /// When the target was created. A later room of the same name ignores the request, which may have ended the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) target_created_at: Option<u64>,
+    pub(crate) target_created_at: Option<u64>,
 }
 
 impl Request {
@@ -65,7 +65,7 @@ impl Request {
         }
     }
 
-    pub(super) fn unnumbered(target: RoomId, kind: String, data: String) -> Self {
+    pub(crate) fn unnumbered(target: RoomId, kind: String, data: String) -> Self {
         let client = String::new();
         Self {
             client,
@@ -93,18 +93,18 @@ impl Request {
     }
 
     /// Whether a script has made this request. All others with a key come from a web backend, and have no sender.
-    pub(super) fn is_durable(&self, sender: Option<&RoomId>) -> bool {
+    pub(crate) fn is_durable(&self, sender: Option<&RoomId>) -> bool {
         self.is_keyed && sender.is_some()
     }
 
-    pub(super) fn for_hook(&self, sender: Option<RoomId>) -> RoomRequest {
+    pub(crate) fn for_hook(&self, sender: Option<RoomId>) -> RoomRequest {
         // `new` has checked that the data parses.
         let data = serde_json::from_str(&self.data).unwrap_or_default();
         let is_durable = self.is_durable(sender.as_ref());
         RoomRequest { sender, target: self.target.clone(), request_type: self.kind.clone(), data, is_durable }
     }
 
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.kind.len() + self.data.len()
     }
 }
@@ -116,11 +116,11 @@ pub(crate) struct OpenRequest {
     /// Set if the target is a service.
     pub(crate) call: Option<Arc<PendingCall>>,
     /// The callback for the request's outcome; `None` if the request was made before the room was restored.
-    pub(super) then: Option<Callback>,
+    pub(crate) then: Option<Callback>,
 }
 
 /// Converts an outcome into the argument of `on_work_done`.
-pub(super) type Callback = Box<dyn FnOnce(Outcome) -> Box<dyn Any + Send> + Send>;
+pub(crate) type Callback = Box<dyn FnOnce(Outcome) -> Box<dyn Any + Send> + Send>;
 
 impl OpenRequest {
     /// Records that the gate has released the request.
@@ -144,4 +144,9 @@ impl fmt::Debug for OpenRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("OpenRequest").field("request", &self.request).finish_non_exhaustive()
     }
+}
+
+/// Generates a random client name, which scopes a sequence of request ids.
+pub(crate) fn new_client() -> String {
+    format!("{:016x}", rand::random::<u64>())
 }

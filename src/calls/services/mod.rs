@@ -30,7 +30,7 @@ mod table;
 mod unlisted;
 mod worker;
 
-pub(crate) use caller::Caller;
+pub(crate) use caller::{Caller, CallingRoom};
 pub(crate) use handler::{Handler, retry_pause};
 pub use handler::{ServiceError, ServiceRequest};
 pub(crate) use losses::{HookWrites, LastLoss, LossReport};

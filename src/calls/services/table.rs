@@ -19,12 +19,11 @@ use tokio::{
 
 use super::{Handler, ServiceError, ServiceRequest, dropped_fields::DroppedFields};
 use crate::{
+    calls::answer::Outcome,
     model::RoomId,
     protocol::RequestError,
     registry::{CallContent, ServiceCall},
-    room::requests::Outcome,
-    util::test_mode::NodeRng,
-    util::{log_limit::log_limited, threads},
+    util::{log_limit::log_limited, test_mode::NodeRng, threads},
 };
 
 /// How many calls of one service run at once on a server.
@@ -88,7 +87,7 @@ impl ServiceTable {
 
 impl Service {
     /// Fails if the service's backlog is full.
-    pub(in crate::room) fn new_call(
+    pub(crate) fn new_call(
         &self,
         sender: &RoomId,
         created_ms: u64,
@@ -194,7 +193,7 @@ impl Service {
     }
 
     /// Logs a refusal, because no closure may be left to report it.
-    pub(in crate::room) fn note_refusal(&self, room: &RoomId, error: &RequestError) {
+    pub(crate) fn note_refusal(&self, room: &RoomId, error: &RequestError) {
         self.count("refused");
         log_limited!(error, service = %self.name, %room, %error, "a request to a service is refused");
     }

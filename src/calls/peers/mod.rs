@@ -7,15 +7,16 @@ use std::{collections::HashMap, fmt, sync::Arc};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-pub(crate) use self::message::ExportStep;
-pub(crate) use self::message::{Attempted, HealthReport, PeerMessage, RemoteAttempt, StartQuestion, Subject};
-use super::requests::{RemoteAnswer, ReturnAddress, limit_answer};
+use super::answer::{RemoteAnswer, ReturnAddress, limit_answer};
 use crate::{
     adapter::{AdapterResult, Backend},
     clock::Clock,
     model::{DistributedEvent, ServerId},
     util::task::spawn,
 };
+
+pub(crate) use self::message::ExportStep;
+pub(crate) use self::message::{Attempted, HealthReport, PeerMessage, RemoteAttempt, StartQuestion, Subject};
 
 type Deliver = Arc<dyn Fn(PeerMessage) + Send + Sync>;
 type Table = Arc<Mutex<HashMap<Subject, Deliver>>>;

@@ -48,7 +48,7 @@ pub(crate) enum Response {
 }
 
 /// Refuses a request that would not get its idempotency key, while its sender can still undo it.
-pub(super) fn check_deliverable(service: &str, adapter: &dyn DistributedAdapter) -> Result<(), RequestError> {
+pub(crate) fn check_deliverable(service: &str, adapter: &dyn DistributedAdapter) -> Result<(), RequestError> {
     if service == TO_ROOMS && adapter.extras().is_none() {
         let cause = "`room.request` to a room needs the memory, Raft or Redis backend, or a `RegistryBackend`";
         return Err(RequestError::NotHandled(cause.to_owned()));

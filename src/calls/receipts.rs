@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Asked, Request};
+use super::{answer::Asked, request::Request};
 use crate::model::RoomId;
 
 /// Maximum number of targets with a pending receipt.
@@ -18,10 +18,10 @@ const TARGETS_MAX: usize = 256;
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Receipt {
-    pub(super) client: String,
-    pub(super) last_id: u64,
+    pub(crate) client: String,
+    pub(crate) last_id: u64,
     /// Whether a retry may still be in flight.
-    pub(super) has_repetitions: bool,
+    pub(crate) has_repetitions: bool,
 }
 
 impl Receipt {

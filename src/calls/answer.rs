@@ -10,7 +10,7 @@ const ANSWER_BYTES_MAX: usize = 256 * 1024;
 /// An answer as JSON text, or the error. Text is cheap to measure and copy, and adds no nesting depth to a snapshot.
 pub(crate) type Outcome = Result<String, RequestError>;
 
-pub(super) fn outcome_bytes(outcome: &Outcome) -> usize {
+pub(crate) fn outcome_bytes(outcome: &Outcome) -> usize {
     match outcome {
         Ok(text)
         | Err(
@@ -49,18 +49,18 @@ pub(crate) struct Asked {
     /// Whether the outcome has come from the target room.
     pub(crate) is_answered: bool,
     /// Whether an attempt may still be in flight.
-    pub(super) may_arrive_again: bool,
-    pub(super) wants_receipt: bool,
+    pub(crate) may_arrive_again: bool,
+    pub(crate) wants_receipt: bool,
     /// Whether the room did not exist, and no attempt has reached it.
     pub(crate) found_no_room: bool,
 }
 
 impl Asked {
-    pub(in crate::room) fn of_service(outcome: Outcome) -> Self {
+    pub(crate) fn of_service(outcome: Outcome) -> Self {
         Self { outcome, is_answered: false, may_arrive_again: false, wants_receipt: false, found_no_room: false }
     }
 
-    pub(in crate::room) fn unanswered(may_have_arrived: bool, cause: String) -> Self {
+    pub(crate) fn unanswered(may_have_arrived: bool, cause: String) -> Self {
         let outcome = Err(RequestError::unanswered(may_have_arrived, cause));
         Self {
             outcome,
@@ -73,7 +73,7 @@ impl Asked {
 }
 
 /// Replaces an answer that is too large for an event.
-pub(in crate::room) fn limit_answer(outcome: Outcome) -> Outcome {
+pub(crate) fn limit_answer(outcome: Outcome) -> Outcome {
     match outcome_bytes(&outcome) {
         0..=ANSWER_BYTES_MAX => outcome,
         bytes => Err(RequestError::BadAnswer(format!("it has {bytes} bytes, at most {ANSWER_BYTES_MAX} are allowed"))),

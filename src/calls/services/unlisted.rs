@@ -20,7 +20,7 @@ pub(crate) struct Unlisted {
 
 impl Unlisted {
     /// Adds `count` requests that have no id.
-    pub(in crate::room) fn with_more(unlisted: Option<Self>, count: usize) -> Option<Self> {
+    pub(crate) fn with_more(unlisted: Option<Self>, count: usize) -> Option<Self> {
         let Self { count: before, checksum } = unlisted.unwrap_or(Self { count: 0, checksum: 0 });
         (before + count > 0).then_some(Self { count: before + count, checksum })
     }
@@ -51,7 +51,7 @@ impl Risk {
 }
 
 /// What a snapshot does with a room's calls.
-pub(in crate::room) struct Shortened {
+pub(crate) struct Shortened {
     pub(crate) listed: PendingCalls,
     pub(crate) unlisted: Option<Unlisted>,
     pub(crate) refused: Vec<Arc<PendingCall>>,
@@ -59,7 +59,7 @@ pub(in crate::room) struct Shortened {
 
 impl PendingCalls {
     /// Returns a list whose JSON is shorter by `bytes`, as far as `risk_max` allows. Prefers to keep older calls.
-    pub(in crate::room) fn shortened(&self, mut bytes: usize, risk_max: Risk) -> Shortened {
+    pub(crate) fn shortened(&self, mut bytes: usize, risk_max: Risk) -> Shortened {
         let mut order: Vec<_> = self.0.iter().map(|pending| Risk::of(pending)).enumerate().rev().collect();
         order.sort_by_key(|(_, risk)| *risk);
         let mut listed: Vec<_> = self.0.iter().map(Some).collect();

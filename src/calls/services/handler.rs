@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 
 use super::dropped_fields::DroppedFields;
 use crate::{
+    calls::answer::{Outcome, limit_answer},
     model::RoomId,
     protocol::RequestError,
     registry::{CallContent, ServiceCall},
-    room::requests::{Outcome, limit_answer},
     util::backoff::Backoff,
 };
 

@@ -14,11 +14,11 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    calls::{answer::Outcome, peers::Awaiting},
     clock::millis,
     model::PlayerId,
     protocol::RequestError,
     registry::ServiceCall,
-    room::{peers::Awaiting, requests::Outcome},
 };
 
 /// Size limit of a room's pending calls to one service, which are part of its snapshots.
@@ -67,7 +67,7 @@ pub(crate) struct PendingCall {
     is_stored: AtomicBool,
     /// Whether no hook gets the outcome.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(in crate::room) wants_no_answer: bool,
+    pub(crate) wants_no_answer: bool,
     #[serde(skip)]
     cause: Option<PlayerId>,
     /// Whether this run of the room has made the call.
@@ -81,7 +81,7 @@ pub(crate) struct PendingCall {
     is_refused: AtomicBool,
     /// Cancelled once no crash can undo the hook that made the call.
     #[serde(skip)]
-    pub(in crate::room) committed: CancellationToken,
+    pub(crate) committed: CancellationToken,
     /// Whether the call keeps an empty room from ending or sleeping.
     #[serde(skip)]
     room_is_idle: watch::Sender<bool>,
@@ -92,7 +92,7 @@ pub(crate) struct PendingCall {
 }
 
 impl PendingCall {
-    pub(in crate::room) fn is_stored(&self) -> bool {
+    pub(crate) fn is_stored(&self) -> bool {
         self.is_stored.load(Ordering::Acquire)
     }
 
@@ -134,7 +134,7 @@ impl PendingCalls {
     }
 
     /// Makes a restored room get `TimedOut` for each call, without sending it.
-    pub(in crate::room) fn time_out(&mut self) {
+    pub(crate) fn time_out(&mut self) {
         for pending in self.0.iter_mut().filter_map(Arc::get_mut) {
             pending.deadline_ms = Some(0);
             pending.set_stored();
@@ -196,12 +196,12 @@ impl PendingCalls {
             .sum()
     }
 
-    pub(in crate::room) fn unstored(&self) -> Vec<Arc<PendingCall>> {
+    pub(crate) fn unstored(&self) -> Vec<Arc<PendingCall>> {
         self.0.iter().filter(|pending| !pending.is_stored()).cloned().collect()
     }
 
     /// Records that a snapshot is about to be written without the `refused` calls.
-    pub(in crate::room) fn accept_all_but(&mut self, refused: &[Arc<PendingCall>]) {
+    pub(crate) fn accept_all_but(&mut self, refused: &[Arc<PendingCall>]) {
         for pending in refused {
             pending.is_refused.store(true, Ordering::Release);
             pending.committed.cancel();
@@ -211,12 +211,12 @@ impl PendingCalls {
     }
 
     /// Drops the calls of the hooks that a panic undoes.
-    pub(in crate::room) fn roll_back(&mut self) {
+    pub(crate) fn roll_back(&mut self) {
         self.0.retain(|pending| !pending.is_new || pending.committed.is_cancelled());
     }
 
     /// Makes each unanswered call time out as soon as the backlog has it.
-    pub(in crate::room) fn stop_waiting(&self) {
+    pub(crate) fn stop_waiting(&self) {
         let timed_out = || Err(RequestError::TimedOut(STOPPED_WAITING.to_owned()));
         for pending in &self.0 {
             pending.outcome.send_modify(|outcome| _ = outcome.get_or_insert_with(timed_out));
@@ -224,7 +224,7 @@ impl PendingCalls {
     }
 
     /// Limits the wait for the answers while the room wants to end or to sleep.
-    pub(in crate::room) fn set_room_idle(&self, is_idle: bool) {
+    pub(crate) fn set_room_idle(&self, is_idle: bool) {
         for pending in &self.0 {
             pending.room_is_idle.send_if_modified(|was_idle| std::mem::replace(was_idle, is_idle) != is_idle);
         }

@@ -7,12 +7,12 @@ use serde::{
 use serde_json::{Value, json};
 
 use crate::{
+    calls::{
+        answer::{Outcome, RemoteAnswer, ReturnAddress},
+        health_finding::HealthFinding,
+    },
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomEpoch, ServerId},
     registry::ServiceCall,
-    room::{
-        requests::{Outcome, RemoteAnswer, ReturnAddress},
-        shared::health_finding::HealthFinding,
-    },
 };
 
 /// Other servers than the recipient may get a message too.

@@ -2,16 +2,16 @@
 
 use serde_json::Value;
 
-use crate::{model::RoomId, protocol::RequestError, room::RoomError};
+use crate::model::RoomId;
 
 /// A [request](crate::guide::messages#between-rooms) sent to a room by another room or by code outside any room.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RoomRequest {
-    pub(super) sender: Option<RoomId>,
-    pub(super) target: RoomId,
-    pub(super) request_type: String,
-    pub(super) data: Value,
-    pub(super) is_durable: bool,
+    pub(crate) sender: Option<RoomId>,
+    pub(crate) target: RoomId,
+    pub(crate) request_type: String,
+    pub(crate) data: Value,
+    pub(crate) is_durable: bool,
 }
 
 impl RoomRequest {
@@ -33,11 +33,5 @@ impl RoomRequest {
     /// The request's data.
     pub fn data(&self) -> &Value {
         &self.data
-    }
-
-    /// Marks an error that the game has not chosen as its answer. A durable request is then kept for the operator. Any
-    /// other sender hears a refusal.
-    pub(crate) fn failure(&self, error: RoomError) -> RoomError {
-        if self.is_durable { RequestError::TimedOut(error.to_string()).into() } else { error }
     }
 }

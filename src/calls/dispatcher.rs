@@ -22,10 +22,12 @@ use tokio::{
 };
 
 use super::{
-    Receipt,
     answer::{Asked, RemoteAnswer, ReturnAddress},
-    outgoing::{TIMEOUT_MAX, new_client},
-    request::Request,
+    peers::{PeerMessage, Peers},
+    receipts::Receipt,
+    request::{Request, TIMEOUT_MAX, new_client},
+    reserved::REMOTE_REQUEST,
+    waker::{Cause, Waker, check_target, lacks_owner, lacks_room},
 };
 use crate::{
     adapter::{AdapterError, AdapterResult},
@@ -33,16 +35,11 @@ use crate::{
     model::RoomId,
     protocol::RequestError,
     registry::Rejection,
-    room::{
-        peers::{PeerMessage, Peers},
-        reserved::REMOTE_REQUEST,
-        waker::{Cause, Waker, check_target, lacks_owner, lacks_room},
-    },
     util::{backoff::Backoff, log_limit::log_limited, task::spawn},
 };
 
 /// The JSON key for a [`Receipt`] in a [`REMOTE_REQUEST`] message. A receipt message has no other keys.
-pub(super) const RECEIPT: &str = "receipt";
+pub(crate) const RECEIPT: &str = "receipt";
 
 /// Backoff between the attempts of a request.
 const REPEAT: Backoff = Backoff { first: Duration::from_millis(250), max: Duration::from_secs(1) };

@@ -11,14 +11,13 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use super::{PendingCall, ServiceError, ServiceTable, pending::STOPPED_WAITING, retry_pause, table::UNSTORED_MAX};
 use crate::{
     adapter::{AdapterResult, DistributedAdapter},
+    calls::{
+        answer::Outcome,
+        peers::{Awaiting, PeerMessage, Peers, Subject},
+    },
     model::{RoomEpoch, RoomId},
     protocol::RequestError,
     registry::{ServiceCall, StoredCall},
-    room::{
-        core::RoomCore,
-        peers::{Awaiting, PeerMessage, Peers, Subject},
-        requests::Outcome,
-    },
     util::{backoff::Backoff, log_limit::log_limited},
 };
 
@@ -26,6 +25,13 @@ use crate::{
 const IDLE_WAIT: Duration = Duration::from_secs(10);
 /// The pauses after which a waiting room adds its call again, in case the answer was lost.
 const REPEAT: Backoff = Backoff { first: Duration::from_secs(10), max: Duration::from_mins(1) };
+
+/// The room that waits for a call.
+pub(crate) trait CallingRoom: Sync {
+    fn has_ended(&self) -> bool;
+    /// Cancelled when its task has ended too.
+    fn gone(&self) -> &CancellationToken;
+}
 
 #[derive(Debug)]
 pub(crate) struct Caller {
@@ -138,7 +144,7 @@ impl Caller {
     }
 
     /// Returns a call's outcome for its room.
-    pub(crate) async fn ask(&self, pending: &Arc<PendingCall>, room: &RoomCore) -> Outcome {
+    pub(crate) async fn ask(&self, pending: &Arc<PendingCall>, room: &dyn CallingRoom) -> Outcome {
         let unanswered = |problem: &str| {
             if !pending.is_stored() {
                 let ServiceCall { service, sender: room, id, .. } = &pending.call;
@@ -150,12 +156,14 @@ impl Caller {
         tokio::select! {
             biased;
             () = pending.committed.cancelled() => {}
-            () = room.gone.cancelled() => return unanswered("the room has ended before it was saved"),
+            () = room.gone().cancelled() => return unanswered("the room has ended before it was saved"),
         }
         if pending.is_refused() {
             let problem = "the room's snapshot has no space for it: raise --room-snapshot-bytes-max";
             let error = RequestError::NotHandled(problem.to_owned());
-            self.table.service(&pending.call.service).inspect(|service| service.note_refusal(&room.room_id, &error));
+            self.table
+                .service(&pending.call.service)
+                .inspect(|service| service.note_refusal(&pending.call.sender, &error));
             return Err(error);
         }
         match self.stopped.run_until_cancelled(self.tasks.track_future(self.store_or_call(pending))).await {
@@ -164,7 +172,7 @@ impl Caller {
             Some(None) => {}
         }
         let gone = async {
-            room.gone.cancelled().await;
+            room.gone().cancelled().await;
             sleep(IDLE_WAIT).await;
         };
         let mut outcome = pending.outcome.subscribe();
@@ -210,11 +218,11 @@ impl Caller {
     }
 
     /// Adds a stored call again and again, which tells the backlog where its room waits. Never returns.
-    async fn repeat(&self, pending: &Arc<PendingCall>, room: &RoomCore) {
+    async fn repeat(&self, pending: &Arc<PendingCall>, room: &dyn CallingRoom) {
         let is_expected = pending.awaiting.lock().as_ref().is_some_and(Awaiting::is_current);
         for repetitions in 0.. {
             // An ended room cannot know whether its removal has added the call, or another owner came first.
-            if (repetitions > 0 || !is_expected) && room.ended.get().is_none() {
+            if (repetitions > 0 || !is_expected) && !room.has_ended() {
                 // The next repetition makes up for a failure.
                 let _ = self.add(std::slice::from_ref(pending)).await;
             }

@@ -10,12 +10,12 @@ use tokio::time::{Instant, timeout};
 use super::{Caller, Service, ServiceError};
 use crate::{
     adapter::Freshness,
+    calls::{
+        answer::Outcome,
+        peers::{Attempted, PeerMessage, RemoteAttempt},
+    },
     model::{ServerId, ServerRegistration, ServerStatus},
     registry::StoredCall,
-    room::{
-        peers::{Attempted, PeerMessage, RemoteAttempt},
-        requests::Outcome,
-    },
     util::task::spawn,
 };
 

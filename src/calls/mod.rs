@@ -1,0 +1,24 @@
+//! What reaches a room from elsewhere in the cluster: messages, requests and the answers of services.
+//!
+//! | to understand | read |
+//! |---|---|
+//! | messages between servers | `peers`, `health_finding` |
+//! | messages to rooms, which may sleep or not exist yet | `waker`, `single`, `reserved` |
+//! | what travels in a request | `request`, `room_request`, `answer` |
+//! | its transport and retries | `dispatcher` |
+//! | when its target may forget it | `receipts` |
+//! | those of scripts, which go through the backlog | `durable` |
+//! | requests to a game's services | `services` |
+
+pub(crate) mod answer;
+pub(crate) mod dispatcher;
+pub(crate) mod durable;
+pub(crate) mod health_finding;
+pub(crate) mod peers;
+pub(crate) mod receipts;
+pub(crate) mod request;
+pub(crate) mod reserved;
+pub(crate) mod room_request;
+pub(crate) mod services;
+pub(crate) mod single;
+pub(crate) mod waker;
