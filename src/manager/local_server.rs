@@ -13,9 +13,10 @@ use tokio_util::sync::CancellationToken;
 use super::{ManagerOptions, OverloadPolicy, link::FailingLinks, refusal::refusal, room_types::RoomTypes};
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, ServerList, retry_for},
+    manager::entry::policy::SENDINGS_MAX,
     model::{Metadata, NewServer, ServerEpoch, ServerId, ServerLoad, ServerRegistration, ServerStatus, ServerUpdate},
     registry::Rejection,
-    room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared},
+    room::{JoinError, shared::Shared},
     util::task::spawn,
 };
 

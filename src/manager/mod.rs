@@ -39,6 +39,7 @@ mod cut_links;
 mod cut_off;
 mod delivery;
 mod dev;
+pub(crate) mod entry;
 mod events;
 mod game_code;
 mod game_services;

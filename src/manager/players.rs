@@ -4,14 +4,11 @@ use serde_json::Value;
 
 use super::DistributedRoomManager;
 use crate::{
-    model::RoomId,
-    room::{Forwarded, entry::session::forward},
-};
-use crate::{
-    model::{PlayerId, RoomType},
+    manager::entry::session::forward,
+    model::{PlayerId, RoomId, RoomType},
     protocol::PlayerInput,
     room::{
-        ConnectionId, RoomError, RoomHandle,
+        ConnectionId, Forwarded, RoomError, RoomHandle,
         actor::{Leaver, RoomCommand},
         player_message::PlayerMessage,
     },

@@ -24,7 +24,13 @@ use super::{
 };
 use crate::{
     adapter::{DistributedAdapter, EventItem, Freshness},
-    manager::DistributedRoomManager,
+    manager::{
+        DistributedRoomManager,
+        entry::{
+            attempt::{Attempt, Entered},
+            policy::Setback,
+        },
+    },
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, Metadata, NodeId, RoomId, ServerEpoch, ServerId,
         ServerRegistration, encoding::server_keys::RELAY,
@@ -32,7 +38,7 @@ use crate::{
     partners::{self, Partners},
     platform::machine_name,
     quic::{ClusterSecurity, Endpoint, EndpointError, Identity, LinkLimits, Peer},
-    room::{Attempt, Connection, Entered, JoinOutcome, Redirect, Setback},
+    room::{Connection, JoinOutcome, Redirect},
     util::task::{boxed, spawn},
 };
 

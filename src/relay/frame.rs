@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 use crate::{
     codec,
     connection::arrival::{Arrival, Attempt},
+    manager::entry::attempt::Goal,
     model::{KeptLogin, PlayerId, RoomId, SeatId},
     quic::FRAME_BYTES_MAX,
-    room::{DisconnectCause, Goal, JoinError, JoinedRoom, Outgoing, Redirect},
+    room::{DisconnectCause, JoinError, JoinedRoom, Outgoing, Redirect},
 };
 
 /// The newest frame version that this server supports. Each server publishes its version, and a stream uses the lower

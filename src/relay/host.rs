@@ -20,14 +20,19 @@ use super::{
 };
 use crate::{
     connection::{SharedQueue, arrival::Arrival},
-    manager::DistributedRoomManager,
+    manager::{
+        DistributedRoomManager,
+        entry::{
+            attempt::{Entered, EntryRequest, Join, NoGateway},
+            session::{SeatEnd, Session},
+        },
+    },
     model::{KeptLogin, RoomId, ServerId},
     partners::{Kind, Partners},
     protocol::{CallId, PlayerInput},
     quic::{Hello, QuicError, StreamHandler, read_message},
     room::{
-        Connection, DisconnectCause, Entered, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, NoGateway,
-        PlayerMessage, Responder, SeatEnd, Session, joined_response,
+        Connection, DisconnectCause, JoinError, JoinRequest, JoinTarget, PlayerMessage, Responder, joined_response,
     },
     util::{boxed::boxed, task::spawn},
 };

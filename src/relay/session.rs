@@ -11,8 +11,9 @@ use super::{
     room_stream::{Answer, RelayedPlayer, RoomStream, SentMessage},
 };
 use crate::{
+    manager::entry::session::{SeatEnd, Session},
     protocol::PlayerInput,
-    room::{PROOF_MAX, PlayerMessage, SeatEnd, Session},
+    room::{PROOF_MAX, PlayerMessage},
     util::task::spawn,
 };
 

@@ -20,17 +20,20 @@ use crate::{
         config::DuplicateJoinPolicy,
         socket::packets::{EntryExtras, JoinCheck, check_join},
     },
-    manager::refusal::room_not_open,
+    manager::{
+        entry::{
+            attempt::{EntryRequest, Join},
+            budget::RoomBudget,
+        },
+        refusal::room_not_open,
+    },
     model::{KeptLogin, Metadata, PlayerId, Public, RoomId, RoomType, SeatId},
     protocol::{
         CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, ReconnectRoomInput, RedirectMessage, RefusalReason,
         add_relay_offer, check_stored_size, message, values,
     },
     registry::{METADATA_BYTES_MAX, OPTIONS_BYTES_MAX},
-    room::{
-        Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, Outgoing, Redirect, Responder, RoomBudget,
-        joined_response, left_message,
-    },
+    room::{Ending, JoinError, JoinRequest, JoinTarget, Outgoing, Redirect, Responder, joined_response, left_message},
 };
 
 /// Limits the number of JSON values in player data: the maximum is the byte limit divided by this constant. A byte

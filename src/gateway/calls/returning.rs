@@ -9,14 +9,15 @@ use tokio::time::{sleep, timeout};
 use super::{Caller, route::Route, seat::Seat};
 use crate::{
     connection::arrival::Arrival,
+    manager::entry::{
+        attempt::{EntryRequest, Join},
+        session::SeatEnd,
+    },
     model::ServerId,
     protocol::{Acknowledgement, SendRange, message::UNCERTAIN},
     registry::MOVE_GRACE_MS,
     relay::RelayHost,
-    room::{
-        Connection, Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, JoinedRoom, Outgoing,
-        PlayerMessage, SeatEnd, left_message,
-    },
+    room::{Connection, Ending, JoinError, JoinRequest, JoinTarget, JoinedRoom, Outgoing, PlayerMessage, left_message},
 };
 
 /// How long to wait for a room's new owner before closing the connection. The seat is kept equally long, because a

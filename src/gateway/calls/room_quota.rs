@@ -27,10 +27,9 @@ use tokio::{
 use super::last_places::Places;
 use crate::{
     adapter::Freshness,
-    manager::DistributedRoomManager,
+    manager::{DistributedRoomManager, entry::budget::RoomBudget},
     matchmaking::Deposit,
     model::{RoomId, RoomRegistration, RoomState},
-    room::RoomBudget,
     util::{customer_address::customer_address, log_limit::log_limited, task::join_all},
 };
 

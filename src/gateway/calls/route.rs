@@ -13,10 +13,14 @@ use super::{Caller, seat::Seat};
 use crate::{
     adapter::Consistency,
     gateway::config::RedirectPolicy,
+    manager::entry::{
+        attempt::{Attempt, Entered, EntryRequest, Goal, PlayerGateway},
+        policy::Setback,
+    },
     model::{RoomFailure, RoomId, ServerEpoch, ServerStatus},
     protocol::CallId,
     relay::{Entry, Relay, RelayHost},
-    room::{Attempt, Entered, EntryRequest, Goal, JoinError, PlayerGateway, Redirect, Setback},
+    room::{JoinError, Redirect},
 };
 
 /// Maximum wait for an unreachable owner to recover or be replaced. The gateway then retries anyway, because the owner

@@ -8,9 +8,12 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::{
     connection::arrival::Arrival,
-    manager::DistributedRoomManager,
+    manager::{
+        DistributedRoomManager,
+        entry::session::{SeatEnd, Session},
+    },
     relay::RelayHost,
-    room::{Forwarded, JoinedRoom, PlayerMessage, SeatEnd, Session},
+    room::{Forwarded, JoinedRoom, PlayerMessage},
     util::task::spawn,
 };
 

@@ -24,16 +24,14 @@ use super::{
 use crate::{
     adapter::{AdapterError, Creator},
     clock::millis,
+    manager::entry::policy::ROOMS_TRIED_MAX,
     model::{
         PlayerId, Preferences, Public, RoomId, RoomRegistration, RoomState, SeatId, SeatRequest, SeatTarget,
         ServerEpoch, ServerId,
     },
     protocol::lenient,
     registry::Rejection,
-    room::{
-        GroupRequest, GroupSeats, JoinError,
-        entry::{policy::ROOMS_TRIED_MAX, token::SessionToken},
-    },
+    room::{GroupRequest, GroupSeats, JoinError, entry::token::SessionToken},
     util::{gather::Gather, task::spawn_detached},
 };
 

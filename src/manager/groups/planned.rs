@@ -11,6 +11,7 @@ use crate::{
     calls::waker::{Cause, claim_anywhere},
     manager::{
         DistributedRoomManager,
+        entry::policy::ROOMS_TRIED_MAX,
         hosting::start::Milestone,
         placement::new_rooms::{Wanted, free_seats, preferring},
         refusal::{is_room_closed, refusal, room_not_open},
@@ -19,10 +20,7 @@ use crate::{
     },
     model::{PlayerId, Preferences, Public, RoomId, RoomRegistration, RoomState, SeatId, SeatRequest, SeatTarget},
     registry::limits,
-    room::{
-        GroupRequest, GroupSeats, JoinError,
-        entry::{policy::ROOMS_TRIED_MAX, token::SessionToken},
-    },
+    room::{GroupRequest, GroupSeats, JoinError, entry::token::SessionToken},
     util::{
         crash_point::crash_point,
         gather::Gather,

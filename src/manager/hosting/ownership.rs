@@ -5,13 +5,16 @@ use std::sync::Arc;
 use super::Hosting;
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, Freshness},
-    manager::refusal::{refusal, room_not_open},
+    manager::{
+        entry::policy::SENDINGS_MAX,
+        refusal::{refusal, room_not_open},
+    },
     model::{
         RoomClaim, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomState, RoomType, RoomUpdate, ServerEpoch,
         ServerId, ServerRegistration, ServerStatus,
     },
     registry::{Rejection, may_try},
-    room::{JoinError, actor::Stop, entry::policy::SENDINGS_MAX},
+    room::{JoinError, actor::Stop},
     util::log_limit::log_limited,
 };
 

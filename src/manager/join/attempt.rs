@@ -8,6 +8,10 @@ use crate::{
     clock::millis,
     manager::{
         DistributedRoomManager,
+        entry::{
+            attempt::{Attempt, Entered, EntryRequest, Join, Requester},
+            policy::{Policy, Setback},
+        },
         hosting::{ownership::Owner, waitlist::PendingJoin},
         refusal::{refusal, room_not_open},
         seats::Found,
@@ -19,11 +23,7 @@ use crate::{
     room::{
         Connection, GroupRequest, JoinError, JoinOutcome, JoinRequest, JoinTarget, Redirect,
         actor::{PlayerJoin, RoomCommand},
-        entry::{
-            attempt::{Attempt, Entered, EntryRequest, Join, Requester},
-            policy::{Policy, Setback},
-            token::SessionToken,
-        },
+        entry::token::SessionToken,
     },
 };
 

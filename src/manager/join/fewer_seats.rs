@@ -13,6 +13,7 @@ use super::{Joins, pending_rooms::Group, seats::seat_target};
 use crate::{
     adapter::{AdapterError, Consistency},
     manager::{
+        entry::{attempt::Join, budget::RoomBudget},
         local_server::LocalServer,
         placement::new_rooms::Wanted,
         refusal::{is_room_closed, refusal},
@@ -23,10 +24,7 @@ use crate::{
         encoding::address_hash::{of_player, presents_reservation},
     },
     registry::Rejection,
-    room::{
-        JoinError, JoinRequest, JoinTarget,
-        entry::{attempt::Join, budget::RoomBudget},
-    },
+    room::{JoinError, JoinRequest, JoinTarget},
     util::{hash::sha256_hex, key_order::KeyOrder},
 };
 

@@ -8,9 +8,9 @@ use tokio::time::timeout;
 use super::{Joins, LOOKUP_MAX};
 use crate::{
     adapter::Consistency,
-    manager::seats::Found,
+    manager::{entry::attempt::Join, seats::Found},
     model::{RoomId, RoomRegistration, RoomType, SeatId, SeatRequest},
-    room::{JoinError, entry::attempt::Join},
+    room::JoinError,
 };
 
 impl Joins {

@@ -28,17 +28,17 @@ use super::{
 };
 use crate::{
     adapter::Consistency,
+    manager::entry::{
+        attempt::{Attempt, Entered, EntryRequest, Goal, Join, NoGateway, PlayerGateway, Requester},
+        policy::{CALL_MAX, Next, Policy, Setback},
+        session::LocalSession,
+    },
     model::{PlayerId, RoomId, RoomState, SeatId, ServerEpoch, encoding::address_hash::of_player},
     room::{
         JoinError, JoinOutcome, JoinRequest, Redirect, Responder, RoomHandle,
         actor::{Leaver, RoomCommand, SeatEntry},
         core::Ended,
-        entry::{
-            attempt::{Attempt, Entered, EntryRequest, Goal, Join, NoGateway, PlayerGateway, Requester},
-            policy::{CALL_MAX, Next, Policy, Setback},
-            session::LocalSession,
-            token::SessionToken,
-        },
+        entry::token::SessionToken,
     },
     util::task::spawn_detached,
 };

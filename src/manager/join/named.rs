@@ -3,9 +3,12 @@
 use super::Joins;
 use crate::{
     adapter::Freshness,
-    manager::refusal::{refusal, room_not_open},
+    manager::{
+        entry::attempt::Join,
+        refusal::{refusal, room_not_open},
+    },
     model::{RoomId, RoomState, RoomType},
-    room::{JoinError, Redirect, entry::attempt::Join},
+    room::{JoinError, Redirect},
 };
 
 impl Joins {

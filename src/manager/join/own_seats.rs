@@ -7,6 +7,7 @@ use crate::{
     adapter::Consistency,
     manager::{
         DistributedRoomManager,
+        entry::attempt::{Attempt, Entered, Join, Requester},
         hosting::ownership::Owner,
         refusal::{refusal, room_not_open},
     },
@@ -14,10 +15,7 @@ use crate::{
     room::{
         JoinError, Redirect, RoomHandle,
         actor::{PlayerJoin, RoomCommand},
-        entry::{
-            attempt::{Attempt, Entered, Join, Requester},
-            token::SessionToken,
-        },
+        entry::token::SessionToken,
     },
     util::{log_limit::log_limited, task::spawn},
 };

@@ -8,20 +8,17 @@ use super::{Joins, Round};
 use crate::{
     manager::{
         DistributedRoomManager,
+        entry::{
+            attempt::{Attempt, Entered, EntryRequest, Requester},
+            policy::Setback,
+        },
         hosting::{ownership::Owner, waitlist::PendingJoin},
         local_server::{LEASE_PATIENCE, NO_LEASE},
     },
     model::{RoomId, ServerEpoch, ServerId},
     room::{
-        Connection, JoinError, JoinOutcome, Redirect, Responder, RoomHandle,
-        actor::RoomCommand,
-        endings,
-        entry::{
-            attempt::{Attempt, Entered, EntryRequest, Requester},
-            policy::Setback,
-            token::SessionToken,
-        },
-        error::session_over,
+        Connection, JoinError, JoinOutcome, Redirect, Responder, RoomHandle, actor::RoomCommand, endings,
+        entry::token::SessionToken, error::session_over,
     },
 };
 

@@ -6,13 +6,14 @@ use super::Joins;
 use crate::{
     adapter::{AdapterError, Creator, Freshness},
     manager::{
+        entry::attempt::Join,
         hosting::{launch::options_text, ownership::Owner},
         refusal::{is_room_closed, refusal, room_not_open},
         seats::Found,
     },
     model::{Metadata, RoomId, RoomType, RoutingRequest, SeatId, SeatRequest, SeatTarget, ServerRegistration},
     registry::Rejection,
-    room::{JoinError, JoinTarget, Redirect, entry::attempt::Join},
+    room::{JoinError, JoinTarget, Redirect},
     routing::Plan,
     util::key_order::KeyOrder,
 };

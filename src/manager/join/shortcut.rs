@@ -12,14 +12,12 @@ use tokio::time::Instant;
 use super::Joins;
 use crate::{
     adapter::Consistency,
-    model::{PlayerId, Preferences, RoomQuery, RoutingRequest},
-    room::{
-        JoinError, JoinRequest, JoinTarget, Redirect,
-        entry::{
-            attempt::{Attempt, Entered, EntryRequest, Goal, PlayerGateway},
-            policy::Setback,
-        },
+    manager::entry::{
+        attempt::{Attempt, Entered, EntryRequest, Goal, PlayerGateway},
+        policy::Setback,
     },
+    model::{PlayerId, Preferences, RoomQuery, RoutingRequest},
+    room::{JoinError, JoinRequest, JoinTarget, Redirect},
     routing::Plan,
 };
 

@@ -1,9 +1,5 @@
 //! Join requests and their outcomes.
 
-pub(crate) mod attempt;
-pub(crate) mod budget;
-pub(crate) mod policy;
-pub(crate) mod session;
 pub(crate) mod token;
 
 use std::{collections::BTreeMap, fmt};

@@ -321,7 +321,7 @@ fn read_request(message: &mut Value) -> Result<RequestMessage, String> {
 }
 
 /// Tells a player that its `$request` was not handled.
-pub(in crate::room) fn reject(player: &Player, message: &Value, problem: &str) {
+pub(crate) fn reject(player: &Player, message: &Value, problem: &str) {
     if message["id"].is_null() {
         return player.send(ERROR, &json!({ "message": problem }));
     }

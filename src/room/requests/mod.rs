@@ -35,7 +35,7 @@ use handled::HandledRequests;
 use refusals::Refusals;
 
 pub use incoming::Reply;
-pub(super) use incoming::reject;
+pub(crate) use incoming::reject;
 pub(crate) use outgoing::RestoredAnswer;
 pub(crate) use refusals::Refused;
 pub(crate) use writes::NoAnswer;

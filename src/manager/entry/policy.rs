@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use super::Redirect;
-use crate::{model::RoomId, room::JoinError};
+use crate::{
+    model::RoomId,
+    room::{JoinError, entry::Redirect},
+};
 
 /// Maximum number of consecutive join attempts that may fail because the room has just ended or filled up.
 pub(crate) const ROOMS_TRIED_MAX: usize = 4;

@@ -7,14 +7,14 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{
+    budget::RoomBudget,
     policy::{Kind, Setback},
     session::Session,
-    token::SessionToken,
 };
 use crate::{
     connection::Connection,
     model::{Names, Public, RoomId, SeatId, ServerId},
-    room::{JoinError, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder, RoomBudget},
+    room::{JoinError, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder, entry::token::SessionToken},
     util::key_order::KeyOrder,
 };
 
