@@ -22,3 +22,24 @@ pub(crate) mod room_request;
 pub(crate) mod services;
 pub(crate) mod single;
 pub(crate) mod waker;
+
+use std::sync::Arc;
+
+use self::{dispatcher::Dispatcher, peers::Peers, services::Caller, waker::Waker};
+
+/// A server's ways to other rooms and to services.
+#[derive(Debug)]
+pub(crate) struct Calls {
+    pub(crate) peers: Peers,
+    pub(crate) dispatcher: Dispatcher,
+    pub(crate) caller: Arc<Caller>,
+    pub(crate) waker: Arc<Waker>,
+}
+
+impl Calls {
+    pub(crate) fn new(peers: Peers) -> Self {
+        let waker = Arc::new(Waker::new(Arc::clone(&peers.adapter)));
+        let dispatcher = Dispatcher::new(peers.clone(), Arc::clone(&waker));
+        Self { dispatcher, caller: Arc::new(Caller::new(peers.clone())), peers, waker }
+    }
+}

@@ -75,7 +75,7 @@ impl ClockCheck {
                 format!("this server's clock {text} by {seconds} s, and timers follow the last agreed time: check NTP");
             tracing::error!("{message}");
             let problem = HealthProblem { kind: ProblemKind::WrongClock, room_id: None, message };
-            self.problem = Some((text, self.local.shared.health.report(problem)));
+            self.problem = Some((text, self.local.env.host.health.report(problem)));
         }
     }
 }

@@ -43,7 +43,7 @@ impl DistributedRoomManager {
     /// Whether this server's messages cannot reach a room, while those of other servers may.
     pub(crate) async fn is_cut_from_room(&self, room_id: &RoomId) -> bool {
         let local = &self.parts.local;
-        if !local.shared.lease.may_act() {
+        if !local.env.host.lease.may_act() {
             return local.is_cut_off.load(Ordering::Relaxed);
         }
         let cut: Vec<_> = {

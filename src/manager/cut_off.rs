@@ -18,7 +18,7 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 impl DistributedRoomManager {
     /// Zero while the lease is valid.
     pub(crate) fn time_without_lease(&self) -> Duration {
-        self.parts.local.shared.lease.time_since_end()
+        self.parts.local.env.host.lease.time_since_end()
     }
 
     /// Whether this server has no registration yet, or its lease has expired.

@@ -76,14 +76,14 @@ impl Delivery {
             return Ok(manager.finish_call(&key, Err(format!("{TOO_OLD}: room {target} has not answered"))).await?);
         }
         // If all servers stop, no answer can come. Otherwise another one repeats the request.
-        let stopping = &manager.parts.local.shared.caller.stopping;
+        let stopping = &manager.parts.local.env.calls.caller.stopping;
         let delivered = stopping.run_until_cancelled(self.deliver(record, created_at)).await;
         let verdict =
             delivered.ok_or("this server is stopping")??.map_err(|failure| format!("room {target}: {failure}"));
         crash_point("delivery::answered").await;
         let verdict = manager.finish_call(&key, verdict).await?;
         let receipt = Receipt::of_keyed(client_of(call.id()).to_owned());
-        manager.parts.local.shared.dispatcher.send_receipts(vec![(target.clone(), receipt)]);
+        manager.parts.local.env.calls.dispatcher.send_receipts(vec![(target.clone(), receipt)]);
         Ok(verdict)
     }
 
@@ -95,8 +95,11 @@ impl Delivery {
         let Self { manager, target, .. } = self;
         if record.as_ref().is_some_and(|record| record.phase() == RoomPhase::Parked) {
             // Without failover, only a message or a join starts it.
-            _ = timeout(PARKED_WAIT, manager.parts.local.shared.waker.start(target, Cause::RequestToExisting, false))
-                .await;
+            _ = timeout(
+                PARKED_WAIT,
+                manager.parts.local.env.calls.waker.start(target, Cause::RequestToExisting, false),
+            )
+            .await;
             return Err(format!("room {target} is parked").into());
         }
         let (present, meant) = if let Some(meant) = created_at {
@@ -116,7 +119,7 @@ impl Delivery {
     /// of its creation, or why there is no such room.
     async fn create(&self) -> Result<Result<u64, String>, ServiceError> {
         let parts = &self.manager.parts;
-        match parts.local.shared.waker.start(&self.target, Cause::Request, false).await {
+        match parts.local.env.calls.waker.start(&self.target, Cause::Request, false).await {
             // The list of servers may not show the type yet.
             Err(error) if lacks_room(&error) && parts.local.types.type_by_name(&self.target).is_none() => {
                 return Ok(Err("it has ended, or no server can create it".to_owned()));
@@ -136,7 +139,7 @@ impl Delivery {
     async fn ask(&self, created_at: u64) -> Result<Verdict, ServiceError> {
         let request = self.request.clone().keyed(client_of(self.call.id()).to_owned(), Some(created_at));
         let wait = self.deadline.saturating_duration_since(Instant::now());
-        let dispatcher = &self.manager.parts.local.shared.dispatcher;
+        let dispatcher = &self.manager.parts.local.env.calls.dispatcher;
         let asked = dispatcher.ask(request, Some(self.call.sender().clone()), wait, false).await;
         match asked.outcome {
             Ok(answer) => Ok(Ok(Response::Answer(answer))),

@@ -8,11 +8,11 @@ use crate::{model::RoomId, room::RoomError};
 impl DistributedRoomManager {
     /// Enables `dev` mode: saved rooms that cannot be restored are dropped, and operators need no token.
     pub(crate) fn enter_dev_mode(&self) {
-        self.parts.local.shared.dev.get_or_init(crate::room::shared::dev_mode::DevMode::default);
+        self.parts.local.env.host.dev.get_or_init(crate::host::dev_mode::DevMode::default);
     }
 
     pub(crate) fn is_dev(&self) -> bool {
-        self.parts.local.shared.dev.get().is_some()
+        self.parts.local.env.host.dev.get().is_some()
     }
 
     /// Returns the state that a local room would save now.
@@ -27,7 +27,7 @@ impl DistributedRoomManager {
         room.core().is_reloading.store(true, std::sync::atomic::Ordering::Relaxed);
         room.stop(crate::room::actor::Stop::Park);
         room.wait_until_ended().await;
-        self.parts.local.shared.restarts.forget(room.id());
+        self.parts.local.env.restarts.forget(room.id());
         self.parts.hosting.compare_now.notify_one();
         let is_back = || async { self.room(room.id()).is_some_and(|next| next.core().ended.get().is_none()) };
         self.parts.handovers.wait(Some(tokio::time::Instant::now() + RETURN_MAX), is_back, |is_back| *is_back).await;

@@ -102,7 +102,7 @@ impl Events {
         if matches!(event.kind, EventKind::RoomMigrated | EventKind::RoomDisposed | EventKind::ServerOffline) {
             self.handovers.notify();
         }
-        self.local.shared.departures.note(event);
+        self.local.env.host.departures.note(event);
         match (&event.kind, &event.server_id, &event.room_id) {
             (_, _, Some(room_id)) => {
                 let check = self.on_room_event(event, room_id);
@@ -115,9 +115,9 @@ impl Events {
             (EventKind::Custom(kind), ..) if kind == CLAIM_REQUEST => self.hosting.claim_now.notify_one(),
             (EventKind::Custom(kind), ..) if kind == CLAIMED => self.handovers.notify(),
             (EventKind::Custom(kind), ..) if kind == HEARTBEAT_REQUEST => {
-                self.local.shared.lease.heartbeat_now.notify_one();
+                self.local.env.host.lease.heartbeat_now.notify_one();
             }
-            (_, Some(sender), _) if let Some(message) = self.local.shared.peers.receive(event) => {
+            (_, Some(sender), _) if let Some(message) = self.local.env.calls.peers.receive(event) => {
                 self.on_message(sender, message);
             }
             _ => {}
@@ -181,14 +181,14 @@ impl Events {
     fn on_message(&self, sender: &ServerId, message: PeerMessage) {
         match message {
             PeerMessage::Start { question, .. } => self.hosting.answer_when_started(question),
-            PeerMessage::Attempt { attempt, .. } => self.local.shared.caller.attempt_for_older(*attempt),
+            PeerMessage::Attempt { attempt, .. } => self.local.env.calls.caller.attempt_for_older(*attempt),
             PeerMessage::Kick { player_id, reason } => carry_out_kick(&self.hosting, &player_id, &reason),
             PeerMessage::SaveAndPause { request } => {
                 self.hosting.last_save.on_request(&self.local, || self.hosting.table.rooms(), sender, request);
             }
             PeerMessage::Sharing { awaits_absent } => self.hosting.on_sharing(sender, awaits_absent),
             PeerMessage::SharingOver {} => self.hosting.end_sharing(),
-            PeerMessage::Heartbeat { .. } => self.local.shared.lease.heartbeat_now.notify_one(),
+            PeerMessage::Heartbeat { .. } => self.local.env.host.lease.heartbeat_now.notify_one(),
             PeerMessage::Health(report) if *sender != self.local.options.server_id => {
                 self.health_reports.set(sender, Some(report));
             }

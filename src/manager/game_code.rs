@@ -26,17 +26,18 @@ pub(super) struct GameCode {
 impl LocalServer {
     /// The first call reads the executable. It comes at the start, before an update can replace that file.
     pub(super) fn game_code(&self) -> GameCode {
-        GameCode { program: *PROGRAM, scripts: self.shared.script_types.checksums() }
+        GameCode { program: *PROGRAM, scripts: self.env.host.script_types.checksums() }
     }
 
     /// Whether a server takes moved rooms, and would run one of this type as this server does.
     pub(super) fn shares_code_with(&self, server: &ServerRegistration, room_type: &RoomType) -> bool {
         let code = server.metadata.value(CODE).and_then(|code| GameCode::deserialize(code).ok());
         let Some(code) = code.filter(|_| server.room_types.contains_key(room_type)) else { return false };
-        match self.shared.script_types.get(room_type) {
+        match self.env.host.script_types.get(room_type) {
             Some(script) => code.scripts.contains(&script.checksum),
             None => {
-                server.metadata.release() == self.shared.game_release || (PROGRAM.is_some() && code.program == *PROGRAM)
+                server.metadata.release() == self.env.host.game_release
+                    || (PROGRAM.is_some() && code.program == *PROGRAM)
             }
         }
     }

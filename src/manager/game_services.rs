@@ -50,20 +50,20 @@ impl DistributedRoomManager {
         if local.phase() != Phase::New {
             return Err(invalid("define a service before the start"));
         }
-        local.shared.caller.table.insert(id, handler, local.shared.game_release);
+        local.env.calls.caller.table.insert(id, handler, local.env.host.game_release);
         Ok(())
     }
 
     /// Makes each room's end a request of the type `room.ended` to one service. Call it before the start.
     pub(crate) fn report_room_ends_to(&self, service: &str) {
         if let Ok(service) = RoomId::new(service) {
-            self.parts.local.shared.caller.end_service.get_or_init(|| service);
+            self.parts.local.env.calls.caller.end_service.get_or_init(|| service);
         }
     }
 
     /// Fails if a single room of this name could get no requests.
     pub(super) fn check_not_a_service(&self, name: &str) -> Result<(), String> {
-        let service = RoomId::new(name).ok().and_then(|name| self.parts.local.shared.caller.table.service(&name));
+        let service = RoomId::new(name).ok().and_then(|name| self.parts.local.env.calls.caller.table.service(&name));
         service.map_or(Ok(()), |_| Err(NAME_TAKEN.to_owned()))
     }
 }

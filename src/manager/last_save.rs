@@ -69,7 +69,7 @@ async fn keep_asking(local: &LocalServer, warning: &Once) {
         let servers = local.adapter.dependent_servers().await.unwrap_or_default();
         if !servers.is_empty() {
             warning.call_once(warn_of_lost_majority);
-            let _ = local.shared.peers.send(None, &request).await;
+            let _ = local.env.calls.peers.send(None, &request).await;
         }
         sleep(REPEAT).await;
     }
@@ -91,7 +91,7 @@ async fn ask_until_saved(local: &LocalServer, warning: &Once) -> Result<(), Unan
     if !servers.is_empty() {
         warning.call_once(warn_of_lost_majority);
     }
-    let peers = &local.shared.peers;
+    let peers = &local.env.calls.peers;
     let request = rand::random();
     // The last server to stop takes the majority with it, so a request may still be under way.
     tokio::select! {
@@ -184,22 +184,22 @@ impl LastSave {
         let mut pause = self.0.lock();
         let pause = pause.get_or_insert_with(|| {
             tracing::info!(server = %sender, "a stop takes the majority away: all rooms are saved, and pause");
-            local.shared.lease.begin_outage();
+            local.env.host.lease.begin_outage();
             local.spawn_until_stopped(Arc::clone(self).end_pause(Arc::clone(local)));
             let (over, rooms, saving) = Default::default();
-            Pause { until: Instant::now(), over, rooms, saving, reported: local.shared.last_saves.stored_at() }
+            Pause { until: Instant::now(), over, rooms, saving, reported: local.env.host.last_saves.stored_at() }
         });
         pause.until = Instant::now() + PAUSE;
         for room in rooms() {
             pause.include(&room);
         }
-        let stored_at = local.shared.last_saves.stored_at();
+        let stored_at = local.env.host.last_saves.stored_at();
         if pause.saving.is_empty() {
             local.majority_leaves.send_replace(true);
             // To all, because the sender is no longer registered.
-            local.shared.peers.send_soon(None, PeerMessage::Saved { request, unsaved: pause.unsaved().count() });
+            local.env.calls.peers.send_soon(None, PeerMessage::Saved { request, unsaved: pause.unsaved().count() });
         } else if std::mem::replace(&mut pause.reported, stored_at) != stored_at {
-            local.shared.peers.send_soon(None, PeerMessage::Saving {});
+            local.env.calls.peers.send_soon(None, PeerMessage::Saving {});
         }
     }
 
@@ -221,7 +221,7 @@ impl LastSave {
         let _listed = report_unsaved(&local, &pause);
         local.pause_until_confirmed();
         pause.over.cancel();
-        local.shared.lease.renewed().await;
+        local.env.host.lease.renewed().await;
         local.majority_leaves.send_replace(false);
     }
 }
@@ -240,5 +240,5 @@ fn report_unsaved(local: &LocalServer, pause: &Pause) -> Vec<ProblemGuard> {
     };
     // A room whose save has failed is listed already.
     let unlisted = pause.unsaved().filter(|room| room.core().save_failure().is_none());
-    unlisted.map(|room| local.shared.health.report(problem(room.id()))).collect()
+    unlisted.map(|room| local.env.host.health.report(problem(room.id()))).collect()
 }

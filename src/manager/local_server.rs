@@ -16,7 +16,7 @@ use crate::{
     manager::entry::policy::SENDINGS_MAX,
     model::{Metadata, NewServer, ServerEpoch, ServerId, ServerLoad, ServerRegistration, ServerStatus, ServerUpdate},
     registry::Rejection,
-    room::{JoinError, shared::Shared},
+    room::{JoinError, environment::Environment},
     util::task::spawn,
 };
 
@@ -49,7 +49,7 @@ pub(crate) struct LocalServer {
     pub(super) options: ManagerOptions,
     /// The attributes with which this server registers.
     pub(super) attributes: Mutex<Metadata>,
-    pub(super) shared: Arc<Shared>,
+    pub(super) env: Arc<Environment>,
     pub(super) types: RoomTypes,
     pub(super) phase: Mutex<Phase>,
     /// This server's current registration; `None` while it is not registered.
@@ -82,7 +82,7 @@ impl LocalServer {
     }
 
     pub(crate) fn is_serving(&self) -> bool {
-        self.phase() == Phase::Running && self.registered.borrow().is_some() && self.shared.lease.may_act()
+        self.phase() == Phase::Running && self.registered.borrow().is_some() && self.env.host.lease.may_act()
     }
 
     /// Sets the phase to `to` if it is `from`; returns whether it did.
@@ -106,7 +106,7 @@ impl LocalServer {
 
     /// How many rooms this server takes: its capacity, or fewer if its memory holds no more.
     pub(crate) fn capacity(&self) -> u32 {
-        self.options.capacity.min(self.shared.memory.fits().unwrap_or(u32::MAX))
+        self.options.capacity.min(self.env.host.memory.fits().unwrap_or(u32::MAX))
     }
 
     /// Whether any link to this server is known to be cut.
@@ -141,15 +141,15 @@ impl LocalServer {
     pub(crate) async fn require_serving(&self) -> Result<ServerEpoch, JoinError> {
         tokio::select! {
             biased;
-            () = self.shared.lease.renewed() => {}
-            () = self.shared.lease.over_for(LEASE_PATIENCE) => {}
+            () = self.env.host.lease.renewed() => {}
+            () = self.env.host.lease.over_for(LEASE_PATIENCE) => {}
         }
         let refuse = |why: &str| Err(JoinError::Unavailable(why.to_owned()));
         match self.phase() {
             Phase::New | Phase::Starting => refuse("this server has not started yet: try again shortly"),
             Phase::Stopping | Phase::Stopped => refuse("this server is stopping: connect to another one"),
             Phase::Running | Phase::Draining => match self.registration() {
-                Some(server) if self.shared.lease.may_act() => Ok(server),
+                Some(server) if self.env.host.lease.may_act() => Ok(server),
                 _ => refuse(NO_LEASE),
             },
         }
@@ -173,7 +173,7 @@ impl LocalServer {
             let patience = if is_saved { LEASE_PATIENCE } else { LEASE_LOST_AFTER };
             tokio::select! {
                 biased;
-                () = self.shared.lease.over_for(patience) => return,
+                () = self.env.host.lease.over_for(patience) => return,
                 // A stop cancels after its rooms have ended.
                 () = self.majority_stopped(), if is_saved || self.cancel.is_cancelled() => return,
                 _ = majority_leaves.changed() => {}
@@ -190,14 +190,14 @@ impl LocalServer {
 
     /// Pauses the rooms until a new heartbeat is sent and acknowledged.
     pub(crate) fn pause_until_confirmed(&self) {
-        self.shared.lease.revoke();
-        self.shared.lease.heartbeat_now.notify_one();
+        self.env.host.lease.revoke();
+        self.env.host.lease.heartbeat_now.notify_one();
     }
 
     /// Sends a heartbeat at once if the error indicates that this server's registration is no longer valid.
     pub(crate) fn check_registration_after(&self, error: &AdapterError) {
         if matches!(error, AdapterError::Fenced { .. } | AdapterError::Rejected(Rejection::ServerUnknown(_))) {
-            self.shared.lease.heartbeat_now.notify_one();
+            self.env.host.lease.heartbeat_now.notify_one();
         }
     }
 
@@ -209,7 +209,7 @@ impl LocalServer {
         let mut answer = ask().await;
         for _ in 1..SENDINGS_MAX {
             // Without a lease a retry would fail as well: the player should try another server.
-            if !matches!(answer, Err(AdapterError::Timeout(_))) || !self.shared.lease.may_act() {
+            if !matches!(answer, Err(AdapterError::Timeout(_))) || !self.env.host.lease.may_act() {
                 break;
             }
             match ask().await {
@@ -233,7 +233,7 @@ impl LocalServer {
         let announced =
             retry_for(self.options.migration_timeout, || self.adapter.update_server(&server, update.clone()));
         let outcome = self.unless_lease_lost(announced).await;
-        self.shared.lost_rooms.is_outage.store(outcome.is_err(), Ordering::Relaxed);
+        self.env.host.lost_rooms.is_outage.store(outcome.is_err(), Ordering::Relaxed);
         if let Err(error) = outcome {
             tracing::warn!(%error, "the cluster could not be told that this server is draining");
         }

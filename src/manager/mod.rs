@@ -99,32 +99,31 @@ use self::{
 };
 use crate::{
     adapter::{AdapterResult, Consistency, DistributedAdapter},
-    calls::{dispatcher::Dispatcher, peers::Peers, reserved::check_message_type, services::Caller, waker::Waker},
+    calls::{Calls, peers::Peers, reserved::check_message_type},
     health::Health,
+    host::{
+        Host,
+        crash_markers::CrashMarkers,
+        departures::Departures,
+        early_saves::EarlySaves,
+        failed_admissions::FailedAdmissions,
+        last_saves::LastSaves,
+        lease_deadline::LeaseDeadline,
+        lost_rooms::LostRooms,
+        migration::LeftToOthers,
+        registry_permits::RegistryPermits,
+        restore_queue::RestoreQueue,
+        script_types::ScriptTypes,
+        seat_releases::{ReleaseWriter, SeatReleases},
+        snapshot_groups::SnapshotGroups,
+        tick_slots::TickSlots,
+    },
     model::{PlayerId, RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
     room::{
         Hostable, InvalidRoomType, RoomConfig, RoomHandle,
         admission::ADMISSIONS_MAX,
-        faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
-        migration::LeftToOthers,
-        shared::{
-            Shared,
-            departures::Departures,
-            disconnect_log::DisconnectLog,
-            early_saves::EarlySaves,
-            failed_admissions::FailedAdmissions,
-            last_saves::LastSaves,
-            lease_deadline::LeaseDeadline,
-            lost_rooms::LostRooms,
-            registry_permits::RegistryPermits,
-            restore_queue::RestoreQueue,
-            script_types::ScriptTypes,
-            seat_releases::{ReleaseWriter, SeatReleases},
-            seated::Sessions,
-            snapshot_groups::SnapshotGroups,
-            tally::RoomTally,
-            tick_slots::TickSlots,
-        },
+        environment::{Environment, disconnect_log::DisconnectLog, seated::Sessions, tally::RoomTally},
+        faults::{panic_reports::PanicReports, restarts::Restarts},
         work::ServerWork,
     },
 };
@@ -183,9 +182,7 @@ impl DistributedRoomManager {
         }
         let server = watch::Sender::new(None);
         let (seat_releases, release_writer) = SeatReleases::new(Arc::clone(&adapter), server.subscribe());
-        let waker = Arc::new(Waker::new(Arc::clone(&adapter)));
-        let peers = Peers::new(Arc::clone(&adapter), options.server_id.clone(), options.clock.clone());
-        let shared = Shared {
+        let host = Host {
             adapter: Arc::clone(&adapter),
             clock: options.clock.clone(),
             crash_markers: CrashMarkers::new(adapter.as_ref()),
@@ -194,30 +191,20 @@ impl DistributedRoomManager {
             registration: server.subscribe(),
             departures: Departures::default(),
             lease: Arc::new(LeaseDeadline::new(options.clock.clone())),
-            sessions: Arc::new(Sessions::default()),
             seat_releases,
-            dispatcher: Dispatcher::new(peers.clone(), Arc::clone(&waker)),
-            caller: Arc::new(Caller::new(peers.clone())),
-            peers,
-            waker,
             registry_permits: RegistryPermits::new(options.snapshot_interval),
             last_saves: LastSaves::new(adapter.is_remote().then(|| adapter.lease().length)),
             memory: Arc::default(),
             restore_queue: RestoreQueue::default(),
             script_types: ScriptTypes::default(),
-            restarts: Restarts::default(),
             lost_rooms: LostRooms::new(adapter.node().data_dir()),
-            panic_reports: PanicReports::default(),
-            disconnect_log: DisconnectLog::default(),
             admissions: Arc::new(tokio::sync::Semaphore::new(ADMISSIONS_MAX)),
             failed_admissions: FailedAdmissions::default(),
-            work: ServerWork::default(),
             health: Health::default(),
-            tally: RoomTally::default(),
             values: Arc::default(),
             early_saves: EarlySaves::default(),
             snapshot_groups: SnapshotGroups::new(tokio::time::Instant::now()),
-            tick_pacing: crate::room::shared::tick_pacing::TickPacing::default(),
+            tick_pacing: crate::host::tick_pacing::TickPacing::default(),
             tick_slots: TickSlots::new(tokio::time::Instant::now()),
             standby: OnceLock::new(),
             dev: OnceLock::new(),
@@ -227,13 +214,23 @@ impl DistributedRoomManager {
             left_to_others: LeftToOthers::default(),
             give_back_within: options.migration_timeout / 3 * 2,
         };
-        shared.values.insert(shared.caller.table.clone());
-        shared.values.insert(crate::calls::services::LastLoss::default());
+        let env = Environment {
+            host,
+            calls: Calls::new(Peers::new(Arc::clone(&adapter), options.server_id.clone(), options.clock.clone())),
+            sessions: Arc::new(Sessions::default()),
+            restarts: Restarts::default(),
+            panic_reports: PanicReports::default(),
+            disconnect_log: DisconnectLog::default(),
+            work: ServerWork::default(),
+            tally: RoomTally::default(),
+        };
+        env.host.values.insert(env.calls.caller.table.clone());
+        env.host.values.insert(crate::calls::services::LastLoss::default());
         let local = Arc::new(LocalServer {
             adapter,
             attributes: Mutex::new(options.registration().metadata),
             options,
-            shared: Arc::new(shared),
+            env: Arc::new(env),
             types: RoomTypes::default(),
             phase: Mutex::new(Phase::New),
             registered: server,
@@ -311,7 +308,7 @@ impl DistributedRoomManager {
     /// Shares a value, such as a database, with all rooms. Hooks read it with
     /// [`RoomContext::shared`](crate::room::RoomContext::shared). Replaces any earlier value of the same type.
     pub fn share<T: Send + Sync + 'static>(&self, value: T) {
-        self.parts.local.shared.values.insert(value);
+        self.parts.local.env.host.values.insert(value);
     }
 
     /// The options that this manager was created with, after any capping.
@@ -341,7 +338,7 @@ impl DistributedRoomManager {
 
     /// Pauses or resumes all rooms, to simulate a stopped process.
     pub(crate) fn hold(&self, held: bool) {
-        self.parts.local.shared.lease.hold(held);
+        self.parts.local.env.host.lease.hold(held);
     }
 
     /// Pauses all rooms for good and ends the heartbeats, so that other servers take over as after a crash.
@@ -352,8 +349,8 @@ impl DistributedRoomManager {
 
     /// Cancels the background work of all rooms, to simulate a killed process.
     pub(crate) fn cancel_work(&self) {
-        self.parts.local.shared.work.cancel.cancel();
-        self.parts.local.shared.caller.stopped.cancel();
+        self.parts.local.env.work.cancel.cancel();
+        self.parts.local.env.calls.caller.stopped.cancel();
     }
 
     /// This server's current registration; `None` while it is not registered.
@@ -372,12 +369,12 @@ impl DistributedRoomManager {
     }
 
     pub(crate) fn crash_markers(&self) -> &Arc<CrashMarkers> {
-        &self.parts.local.shared.crash_markers
+        &self.parts.local.env.host.crash_markers
     }
 
     /// Enables standby copies for rooms that start later. Only the first call has an effect.
-    pub(crate) fn set_standby(&self, standby: Arc<dyn crate::room::Standby>) {
-        self.parts.local.shared.standby.get_or_init(|| standby);
+    pub(crate) fn set_standby(&self, standby: Arc<dyn crate::host::standby::Standby>) {
+        self.parts.local.env.host.standby.get_or_init(|| standby);
     }
 
     /// Whether this server would use three quarters of its capacity with so many further rooms.
@@ -427,7 +424,7 @@ impl DistributedRoomManager {
     }
 
     pub(crate) fn sessions(&self) -> &Sessions {
-        &self.parts.local.shared.sessions
+        &self.parts.local.env.sessions
     }
 
     /// Sends a message to a room on any server. The room's `on_remote_message` gets it at most once. If the room
@@ -440,7 +437,7 @@ impl DistributedRoomManager {
         player_id: Option<&PlayerId>,
     ) -> AdapterResult<()> {
         check_message_type(message_type)?;
-        self.parts.local.shared.waker.send(room_id, &(message_type.to_owned(), data, player_id.cloned())).await
+        self.parts.local.env.calls.waker.send(room_id, &(message_type.to_owned(), data, player_id.cloned())).await
     }
 
     /// Like `send_to_remote_room`, but allows internal message types and room ids.

@@ -90,7 +90,7 @@ impl DistributedRoomManager {
     /// Returns the [report](crate::guide::runbook#a-hook-panics) of the room's last panic or exception on this
     /// server. It contains players' data.
     pub fn panic_report(&self, room_id: &RoomId) -> Option<Value> {
-        self.parts.local.shared.panic_reports.report(room_id)
+        self.parts.local.env.panic_reports.report(room_id)
     }
 
     /// Sends an operator's command to a room on any server, and waits until the registry shows the result.
@@ -159,7 +159,7 @@ impl DistributedRoomManager {
         self.adapter().fetch_batch().await;
         let mut events = self.adapter().subscribe(EventFilter::Kind(EventKind::PlayerLeft), None).await?;
         let kick = PeerMessage::Kick { player_id: player_id.clone(), reason: reason.to_owned() };
-        self.parts.local.shared.peers.send(None, &kick).await?;
+        self.parts.local.env.calls.peers.send(None, &kick).await?;
         let left = wait_for(&mut events, KICK_MAX, |event| match &event.payload {
             EventPayload::Player(left) if left == player_id => event.room_id.clone(),
             _ => None,

@@ -4,11 +4,12 @@ use serde_json::Value;
 
 use super::DistributedRoomManager;
 use crate::{
+    host::migration::Forwarded,
     manager::entry::session::forward,
     model::{PlayerId, RoomId, RoomType},
     protocol::PlayerInput,
     room::{
-        ConnectionId, Forwarded, RoomError, RoomHandle,
+        ConnectionId, RoomError, RoomHandle,
         actor::{Leaver, RoomCommand},
         player_message::PlayerMessage,
     },
@@ -47,7 +48,7 @@ impl DistributedRoomManager {
 
     #[cfg(feature = "gateway")]
     pub(crate) fn is_script(&self, room_type: &RoomType) -> bool {
-        self.parts.local.shared.script_types.get(room_type).is_some()
+        self.parts.local.env.host.script_types.get(room_type).is_some()
     }
 
     /// Marks a type as one whose rooms each load a script, which takes `load_time`.
@@ -58,7 +59,7 @@ impl DistributedRoomManager {
         load_time: std::time::Duration,
         has_restore_hook: bool,
     ) {
-        self.parts.local.shared.script_types.insert(room_type, checksum, load_time, has_restore_hook);
+        self.parts.local.env.host.script_types.insert(room_type, checksum, load_time, has_restore_hook);
     }
 
     /// Removes a player from [its room](Self::player_room), and returns when `on_leave` has run. Also waits up to 2 s for the work that

@@ -54,6 +54,6 @@ impl DistributedRoomManager {
         if matches!(self.parts.local.phase(), Phase::New | Phase::Stopped) {
             return Err(RequestError::NotHandled("this server is not running: call `start` first".to_owned()));
         }
-        self.parts.local.shared.dispatcher.ask_for_program(request, timeout).await
+        self.parts.local.env.calls.dispatcher.ask_for_program(request, timeout).await
     }
 }

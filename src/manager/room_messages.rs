@@ -91,7 +91,7 @@ impl RoomMessages {
         messages.retain(|(kind, data, player_id)| !self.hand_over(room_id, kind, data, player_id.as_ref()));
         drop(waiting);
         if !messages.is_empty() && self.hosting.table.returns_messages(room_id) {
-            self.hosting.local.shared.waker.send_again(room_id, messages);
+            self.hosting.local.env.calls.waker.send_again(room_id, messages);
         } else {
             log_dropped(room_id, &messages);
         }

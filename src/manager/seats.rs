@@ -63,7 +63,7 @@ impl Seats {
         match self.confirm_seat(room.core().room_epoch(), seat_id, SessionToken::random(seat_id).hash()).await {
             Ok(_) => {
                 self.give_back(room.id().clone(), seat_id);
-                self.local.shared.seat_releases.flush().await;
+                self.local.env.host.seat_releases.flush().await;
                 true
             }
             Err(error) => matches!(error, AdapterError::Rejected(Rejection::SeatUnknown(_))),
@@ -82,7 +82,7 @@ impl Seats {
 
     /// Frees a seat that nobody will take.
     pub(crate) fn give_back(&self, room_id: RoomId, seat_id: SeatId) {
-        self.local.shared.seat_releases.release(room_id, seat_id, 0);
+        self.local.env.host.seat_releases.release(room_id, seat_id, 0);
     }
 
     pub(crate) async fn reserve_in_room(&self, seat: &SeatRequest, room_id: &RoomId) -> AdapterResult<Found> {
@@ -211,7 +211,7 @@ impl Seats {
         seat: &SeatRequest,
         room: &RoomHandle,
     ) -> Result<Option<Found>, JoinError> {
-        self.local.shared.seat_releases.flush().await;
+        self.local.env.host.seat_releases.flush().await;
         let record = self.local.adapter.room(room.id(), Consistency::Local).await.map_err(refusal)?;
         let record = record.ok_or_else(|| room_not_open(room.id()))?;
         if record.is_locked || !record.has_space() {

@@ -27,7 +27,7 @@ impl DistributedRoomManager {
     /// The server then installs a handler of SIGABRT for the whole process. It runs after any earlier handler, and
     /// ends the process as usual. Does nothing on Windows.
     pub fn detect_aborts(&self) {
-        self.parts.local.shared.crash_markers.detect_aborts();
+        self.parts.local.env.host.crash_markers.detect_aborts();
     }
 
     /// Connects the backend, registers this server and begins to take players. Does nothing if it already runs,
@@ -57,7 +57,7 @@ impl DistributedRoomManager {
             local.adapter.round_trips();
         }
         // Report before registering, which hands the previous process's rooms to new owners.
-        local.shared.crash_markers.report_previous_process(&local.adapter, &local.options.server_id).await;
+        local.env.host.crash_markers.report_previous_process(&local.adapter, &local.options.server_id).await;
         // Subscribe first: once this server is registered, it may be assigned rooms and receive their messages.
         let subscription = local.adapter.own_events().await;
         let mut clock_check = ClockCheck::new(Arc::clone(local));
@@ -93,14 +93,14 @@ impl DistributedRoomManager {
         local.spawn_until_stopped(keep_declared(Arc::clone(local)));
         local.spawn_until_stopped(retry_old_failures(Arc::clone(local)));
         // Other backends leave files only when the process stops.
-        if local.adapter.is_remote() || local.shared.lost_rooms.had_folder_at_start {
-            let shared = Arc::clone(&local.shared);
-            local.spawn_until_stopped(async move { shared.lost_rooms.keep_counting().await });
+        if local.adapter.is_remote() || local.env.host.lost_rooms.had_folder_at_start {
+            let env = Arc::clone(&local.env);
+            local.spawn_until_stopped(async move { env.host.lost_rooms.keep_counting().await });
         }
         spawn(summarise_rooms(Arc::clone(local)));
-        local.shared.caller.start(&local.shared.health);
+        local.env.calls.caller.start(&local.env.host.health);
         // In a task, since no later call repeats it if this one is dropped.
-        let _ = spawn(Arc::clone(&local.shared.caller).declare_end_service()).await;
+        let _ = spawn(Arc::clone(&local.env.calls.caller).declare_end_service()).await;
         local.adapter.warn_of_missing_features();
         Ok(())
     }
@@ -118,7 +118,7 @@ impl Drop for ResetPhaseGuard<'_> {
 /// Logs each second how many rooms have started and ended, if any have.
 async fn summarise_rooms(local: Arc<LocalServer>) {
     while local.cancel.run_until_cancelled(tokio::time::sleep(log_limit::PAUSE)).await.is_some() {
-        local.shared.tally.summarise();
+        local.env.tally.summarise();
     }
-    local.shared.tally.summarise();
+    local.env.tally.summarise();
 }

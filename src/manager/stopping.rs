@@ -82,7 +82,7 @@ impl DistributedRoomManager {
 
     /// How many rooms have lost their last changes in the stop, or would if the process ended now.
     pub(crate) fn unsaved_rooms(&self) -> usize {
-        let mut rooms = self.parts.local.shared.tally.unsaved.lock().clone();
+        let mut rooms = self.parts.local.env.tally.unsaved.lock().clone();
         rooms.extend(self.parts.hosting.unsaved_rooms().iter().map(|room| room.id().clone()));
         rooms.len()
     }
@@ -144,21 +144,21 @@ impl DistributedRoomManager {
             }
             self.parts.hosting.dispose_rooms().await;
         }
-        let unsaved = local.shared.tally.unsaved.lock().iter().cloned().collect();
-        local.shared.lost_rooms.keep_last_states(unsaved).await;
-        local.shared.work.finish(local.shared.work_patience).await;
+        let unsaved = local.env.tally.unsaved.lock().iter().cloned().collect();
+        local.env.host.lost_rooms.keep_last_states(unsaved).await;
+        local.env.work.finish(local.env.host.work_patience).await;
         tokio::select! {
             biased;
-            () = local.shared.caller.finish(local.shared.work_patience) => {}
+            () = local.env.calls.caller.finish(local.env.host.work_patience) => {}
             () = local.lease_lost() => {}
         }
-        local.shared.caller.stopped.cancel();
-        if let kib @ 1.. = local.shared.waker.waiting_kib() {
+        local.env.calls.caller.stopped.cancel();
+        if let kib @ 1.. = local.env.calls.waker.waiting_kib() {
             tracing::warn!(kib, "messages still wait for their rooms to wake: they are lost when this process ends");
         }
         tokio::select! {
             biased;
-            () = local.shared.seat_releases.flush() => {}
+            () = local.env.host.seat_releases.flush() => {}
             () = local.lease_lost() => {}
         }
     }

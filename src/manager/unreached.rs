@@ -75,7 +75,7 @@ impl Watcher {
         if self.local.adapter.is_remote() {
             // Its next heartbeat may be seconds away, and players wait meanwhile.
             let to = self.link.server.server_id.clone();
-            self.local.shared.peers.send_soon(Some(to.clone()), PeerMessage::Heartbeat { to });
+            self.local.env.calls.peers.send_soon(Some(to.clone()), PeerMessage::Heartbeat { to });
         }
         let mut listed = None;
         loop {
@@ -88,7 +88,7 @@ impl Watcher {
             }
             self.local.failing_links.send_if_modified(|links| links.mark_as_cut(&self.link));
             if listed.is_none() && began.elapsed() >= REPORT_AFTER {
-                listed = Some(self.local.shared.health.report(self.problem()));
+                listed = Some(self.local.env.host.health.report(self.problem()));
             }
         }
     }
@@ -96,7 +96,7 @@ impl Watcher {
     /// The time of the other server's last heartbeat; `None` unless both servers are known to have a lease.
     async fn last_heartbeat(&self) -> Option<u64> {
         let server = &self.link.server;
-        self.local.shared.lease.may_act().then_some(())?;
+        self.local.env.host.lease.may_act().then_some(())?;
         let record = self.local.adapter.server(&server.server_id).await.ok()??;
         record.is_registered_as(server).then_some(record.last_heartbeat)
     }

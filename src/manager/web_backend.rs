@@ -36,7 +36,7 @@ impl DistributedRoomManager {
         let request = Request::new(room_id.as_str(), request_type, data);
         let request = request.map_err(|error| JoinError::Invalid(error.to_string()))?;
         self.parts.local.require_serving().await?;
-        let dispatcher = &self.parts.local.shared.dispatcher;
+        let dispatcher = &self.parts.local.env.calls.dispatcher;
         let asked = match seed {
             Some(seed) => Ok(dispatcher.ask(request.keyed(client_of(seed), created_at), None, WAIT_MAX, false).await),
             None => dispatcher.ask_for_program(request, WAIT_MAX).await,
@@ -49,7 +49,7 @@ impl DistributedRoomManager {
 
     /// Lets a room forget a request whose answer the registry has stored.
     pub(crate) fn confirm_answer(&self, room_id: RoomId, seed: &Seed) {
-        self.parts.local.shared.dispatcher.send_receipts(vec![(room_id, Receipt::of_keyed(client_of(seed)))]);
+        self.parts.local.env.calls.dispatcher.send_receipts(vec![(room_id, Receipt::of_keyed(client_of(seed)))]);
     }
 
     /// Ends a room. Unlike an operator's order, this first wakes or restores it, so that its last hooks run.

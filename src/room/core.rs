@@ -16,17 +16,16 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use super::{
     Connected, Player, RoomConfig,
     effect::{Effect, Effects},
-    faults::crash_markers::MarkerRef,
     output::{counts::LiveCounts, outbox::Outbox, recent::Log},
     saved_mark::SavedMark,
     saves::health::{SaveFailure, SaveHealth},
-    shared::shared_values::SharedValues,
     usage::RoomUsage,
 };
 use crate::{
     calls::services::CallingRoom,
     clock::Clock,
     connection::{Connection, ConnectionId, Outgoing},
+    host::{crash_markers::MarkerRef, shared_values::SharedValues},
     model::{Epoch, Metadata, PlayerId, RoomEpoch, RoomId, RoomKind, RoomRegistration, RoomType, RoomUpdate, SeatId},
     util::key_order::Ordered,
 };

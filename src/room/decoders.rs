@@ -1,9 +1,10 @@
 //! Decoders of the room messages between servers, for fuzz tests.
 
-use super::{Forwarded, RoomOrder, entry::token::SessionToken};
+use super::{RoomOrder, entry::token::SessionToken};
 use crate::{
     calls::{answer::RemoteAnswer, dispatcher::RemoteRequest, receipts::Receipt},
     codec::{Decoder, json_decoder},
+    host::migration::Forwarded,
 };
 
 pub(crate) const DECODERS: &[(&str, Decoder)] = &[

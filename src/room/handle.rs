@@ -11,11 +11,11 @@ use super::{
     actor::{Leaver, MAILBOX_CAPACITY, Purpose, RoomCommand, Stop},
     core::{Ended, RoomCore},
     effect::{Effect, Problem},
-    migration::Forwarded,
     player_message::PlayerMessage,
 };
 use crate::{
     connection::ConnectionId,
+    host::migration::Forwarded,
     model::{Epoch, Metadata, PlayerId, RoomId, RoomType},
     util::{log_limit::log_limited, task::spawn},
 };

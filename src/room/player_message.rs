@@ -5,9 +5,10 @@ use std::{sync::Arc, time::Instant};
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{Forwarded, sampling::Sampling};
+use super::sampling::Sampling;
 use crate::{
     connection::{Connection, ConnectionId},
+    host::migration::Forwarded,
     model::PlayerId,
     protocol::PlayerInput,
 };
@@ -62,7 +63,7 @@ impl PlayerMessage {
         Self { send: self.send, may_be_handled: self.may_be_handled, ..Self::new(self.content, self.memory) }
     }
 
-    pub(super) fn tracked_by(self, tracker: Option<Arc<Unhandled>>) -> Self {
+    pub(crate) fn tracked_by(self, tracker: Option<Arc<Unhandled>>) -> Self {
         Self { tracker, ..self }
     }
 
@@ -72,7 +73,7 @@ impl PlayerMessage {
     }
 
     /// Records the latency. Returns the report for a relayed player's gateway.
-    pub(super) fn set_handled(self) -> Option<HandledReport> {
+    pub(crate) fn set_handled(self) -> Option<HandledReport> {
         if let Some(came) = self.came {
             metrics::histogram!("roomraft_message_seconds").record(came.elapsed());
         }
@@ -115,7 +116,7 @@ impl Drop for HandledReport {
 ///
 /// After a migration, the gateway resends them if the connection is open. Otherwise the room forwards them.
 #[derive(Debug)]
-pub(super) struct Unhandled {
+pub(crate) struct Unhandled {
     connection: Connection,
     kept: Mutex<Vec<PlayerMessage>>,
 }

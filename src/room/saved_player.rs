@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Player, output::counts::Counts};
 use crate::{
+    host::standby::CopiedPlayer,
     model::{PlayerId, PlayerSnapshot, SeatId},
     util::key_order::Ordered,
 };
@@ -29,5 +30,20 @@ impl SavedPlayer {
 impl From<PlayerSnapshot> for SavedPlayer {
     fn from(PlayerSnapshot { id, seat_id, data }: PlayerSnapshot) -> Self {
         Self { id, seat_id, data: data.into(), counts: None }
+    }
+}
+
+impl CopiedPlayer {
+    pub(crate) fn all(players: &[Player]) -> Vec<Self> {
+        let logins = Player::logins(players);
+        players
+            .iter()
+            .map(|player| Self {
+                id: player.id().clone(),
+                seat_id: player.seat_id(),
+                data: player.ordered_data(),
+                login: logins.on_seat(player.seat_id()),
+            })
+            .collect()
     }
 }

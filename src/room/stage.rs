@@ -9,13 +9,13 @@ use super::{
     core::{Ended, RoomCore},
     effect::Effect,
     output::outbox::Outbox,
-    shared::{lease_deadline::LeaseDeadline, shared_values::SharedValues},
 };
 use crate::{
     adapter::MemoryAdapter,
     calls::waker::Waker,
     clock::Clock,
     connection::{Connection, SendQueue, arrival::Arrival},
+    host::{lease_deadline::LeaseDeadline, shared_values::SharedValues},
     model::{
         Epoch, InvalidId, Metadata, NewRoom, NewServer, PlayerId, RoomId, RoomRegistration, RoomType, SeatId, ServerId,
         ServerRegistration,

@@ -9,8 +9,9 @@ use serde_json::Value;
 
 use super::long_restores::{LongRestorePermit, LongRestores, Refusal};
 use crate::{
+    host::migration::Fallback,
     platform::process::thread_cpu_time,
-    room::{Fallback, RoomError},
+    room::RoomError,
     util::{json_nesting::depth_of, key_order::InOrder},
 };
 

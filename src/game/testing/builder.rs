@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 use crate::{
     calls::services::{Handler, ServiceTable},
     game::{Room, TestRoom},
+    host::shared_values::SharedValues,
     model::RoomId,
-    room::{ServiceError, ServiceRequest, SharedValues},
+    room::{ServiceError, ServiceRequest},
 };
 
 /// What a [`TestRoom`] gets from its server: `TestRoom::<Arena>::builder().share(database).create(Value::Null)`.

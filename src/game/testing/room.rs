@@ -15,11 +15,12 @@ use super::{requests::TestRequests, seen::Seen, warnings::Warnings, work::TestWo
 use crate::{
     clock::Clock,
     game::{Room, definition::Settings, hosted::Hosted, saved},
+    host::shared_values::SharedValues,
     model::{KeptLogin, Login, Metadata, PlayerId, SavedLogins},
     protocol::message::MISSED,
     room::{
         Connection, DisconnectCause, Effect, HostedRoom, Outgoing, Player, Problem, Received, ReliableTypes,
-        RoomContext, RoomError, RoomHooks, SavedPlayer, SendQueue, SharedValues, Stage, connect, left_message,
+        RoomContext, RoomError, RoomHooks, SavedPlayer, SendQueue, Stage, connect, left_message,
     },
 };
 

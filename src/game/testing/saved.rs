@@ -8,9 +8,9 @@ use super::room::START_MS;
 use crate::{
     clock::Clock,
     game::{Room, TestRoom, definition::Versions, saved},
+    host::shared_values::SharedValues,
     model::{RoomSnapshot, SavedLogins},
     protocol::lenient,
-    room::SharedValues,
 };
 
 impl<R: Room> TestRoom<R> {

@@ -8,12 +8,13 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::{
     connection::arrival::Arrival,
+    host::migration::Forwarded,
     manager::{
         DistributedRoomManager,
         entry::session::{SeatEnd, Session},
     },
     relay::RelayHost,
-    room::{Forwarded, JoinedRoom, PlayerMessage},
+    room::{JoinedRoom, PlayerMessage},
     util::task::spawn,
 };
 

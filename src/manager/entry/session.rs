@@ -14,15 +14,16 @@ use crate::{
         waker::{IfMissing, send_internal},
     },
     connection::{Connection, ConnectionId},
+    host::migration::Forwarded,
     model::RoomId,
     protocol::message::{ERROR, REQUEST},
     room::{
-        Forwarded, JoinedRoom, Player, RoomHandle,
+        JoinedRoom, Player, RoomHandle,
         actor::Leaver,
         core::Ended,
+        environment::Environment,
         player_message::{PlayerMessage, Unhandled},
         requests::reject,
-        shared::Shared,
     },
 };
 
@@ -81,7 +82,7 @@ pub(crate) struct LocalSession {
 }
 
 struct Place {
-    shared: Arc<Shared>,
+    env: Arc<Environment>,
     room: RoomHandle,
     player: Player,
     connection: ConnectionId,
@@ -91,13 +92,13 @@ struct Place {
 impl LocalSession {
     /// Starts the session of a player who was just admitted. `running` is the joined room, if it still runs here.
     pub(crate) fn enter(
-        shared: &Arc<Shared>,
+        env: &Arc<Environment>,
         running: Option<RoomHandle>,
         joined: &JoinedRoom,
         connection: &Connection,
     ) -> Self {
         let unhandled = connection.gateway_reconnects().then(|| Unhandled::new(connection.clone()));
-        Self { place: Place::find(shared, running, joined, connection.id()), unhandled }
+        Self { place: Place::find(env, running, joined, connection.id()), unhandled }
     }
 }
 
@@ -162,7 +163,7 @@ impl Session for LocalSession {
 
 impl Place {
     fn find(
-        shared: &Arc<Shared>,
+        env: &Arc<Environment>,
         running: Option<RoomHandle>,
         joined: &JoinedRoom,
         connection: ConnectionId,
@@ -171,16 +172,16 @@ impl Place {
             let room = running?;
             (room.core().spectator_on(connection)?, room)
         } else {
-            let room = shared.sessions.room_by_id(&joined.player_id, &joined.room_id)?;
+            let room = env.sessions.room_by_id(&joined.player_id, &joined.room_id)?;
             (room.player(&joined.player_id)?, room)
         };
-        Some(Self { shared: Arc::clone(shared), room, unseated: player.unseated(connection), player, connection })
+        Some(Self { env: Arc::clone(env), room, unseated: player.unseated(connection), player, connection })
     }
 
     /// Sends a message to the room's new owner, if the room has moved while this connection had the seat.
     async fn forward(&self, message: PlayerMessage) {
         if matches!(self.room.core().ended.get(), Some(Ended::Moved(_))) && self.player.is_on(self.connection) {
-            forward(self.shared.adapter.as_ref(), self.room.id(), message.forwarded(self.player.id().clone())).await;
+            forward(self.env.host.adapter.as_ref(), self.room.id(), message.forwarded(self.player.id().clone())).await;
         }
     }
 
@@ -212,7 +213,7 @@ impl Place {
             }
         } else if !self.unseated.is_cancelled() {
             self.room.remove_player_and_wait(self.player.id(), Leaver::Seated(self.connection), reason).await;
-            self.shared.seat_releases.flush().await;
+            self.env.host.seat_releases.flush().await;
         }
     }
 

@@ -220,7 +220,7 @@ impl Groups {
         // The registry marks local seats as joined at once. Mark them as away until their players connect.
         let away_ms = if failure.is_none() { millis(hold) } else { 0 };
         for grant in here {
-            self.local.shared.seat_releases.release(room_id.clone(), grant.seat.seat_id, away_ms);
+            self.local.env.host.seat_releases.release(room_id.clone(), grant.seat.seat_id, away_ms);
         }
         if failure.is_some() {
             // Keep seats whose tokens were issued earlier: their players may be joining right now.

@@ -92,7 +92,15 @@ impl DistributedRoomManager {
             GroupPlan::Refuse(error) => Err(error),
             GroupPlan::Only(room_id) => {
                 if attempt.groups.may_create(&room_id, request) && attempt.groups.record(&room_id).await?.is_none() {
-                    attempt.groups.local.shared.waker.start(&room_id, Cause::Request, false).await.map_err(refusal)?;
+                    attempt
+                        .groups
+                        .local
+                        .env
+                        .calls
+                        .waker
+                        .start(&room_id, Cause::Request, false)
+                        .await
+                        .map_err(refusal)?;
                 }
                 attempt.in_existing(&room_id).await?.ok_or_else(|| room_not_open(&room_id))
             }
@@ -218,7 +226,7 @@ impl Attempt<'_> {
         grants.retain(|grant| running.as_ref().is_none_or(|room| room.player(&grant.seat.player_id).is_none()));
         // The registry marks local seats as joined at once. Mark them as away until their players connect.
         for grant in grants.iter().filter(|grant| is_joined_here(grant, &caller)) {
-            local.shared.seat_releases.release(room_id.clone(), grant.seat.seat_id, *hold_ms);
+            local.env.host.seat_releases.release(room_id.clone(), grant.seat.seat_id, *hold_ms);
         }
         let failure: Option<AdapterError> = outcomes.into_iter().find_map(Result::err);
         match failure {

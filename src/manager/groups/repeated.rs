@@ -66,7 +66,7 @@ impl Groups {
     ) -> Result<Vec<(PlayerId, Option<String>)>, JoinError> {
         let room = self.hosting.table.room(room_id);
         if room.is_some() {
-            self.local.shared.seat_releases.flush().await;
+            self.local.env.host.seat_releases.flush().await;
         } else {
             // Brings this server's copy of the registry up to date.
             self.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(refusal)?;

@@ -45,7 +45,7 @@ impl DistributedRoomManager {
 
     /// The problems that this server itself has found.
     pub(crate) fn own_health(&self) -> &crate::health::Health {
-        &self.parts.local.shared.health
+        &self.parts.local.env.host.health
     }
 
     async fn registry_findings(&self) -> AdapterResult<Vec<HealthFinding>> {

@@ -62,10 +62,10 @@ pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
         let (failing_views, findings) = own.into_iter().partition(|finding| finding.kind == ProblemKind::FailingView);
         let report = HealthReport { findings, failing_views, valid_ms: millis(2 * period + MARGIN) };
         // When a large cluster loses its leader, all servers have a problem. They must not all connect to each other.
-        let is_cut_off = local.adapter.is_batched() && !local.shared.lease.may_act();
+        let is_cut_off = local.adapter.is_batched() && !local.env.host.lease.may_act();
         if (has_problems || was_degraded)
             && !is_cut_off
-            && let Err(error) = local.shared.peers.send(None, &PeerMessage::Health(report)).await
+            && let Err(error) = local.env.calls.peers.send(None, &PeerMessage::Health(report)).await
         {
             tracing::debug!(%error, "cannot tell the other servers about this server's health");
         }
@@ -76,9 +76,9 @@ pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
 
 /// Returns this server's own problems.
 pub(super) fn own(local: &LocalServer) -> Vec<HealthFinding> {
-    let problems = local.shared.health.problems().into_iter().chain(local.shared.restarts.problems());
-    let problems = problems.chain(local.shared.failed_admissions.problems());
-    let problems = problems.chain(local.shared.values.value::<LastLoss>().and_then(|last| last.problem()));
+    let problems = local.env.host.health.problems().into_iter().chain(local.env.restarts.problems());
+    let problems = problems.chain(local.env.host.failed_admissions.problems());
+    let problems = problems.chain(local.env.host.values.value::<LastLoss>().and_then(|last| last.problem()));
     let store = local.adapter.node().store_status();
     let problems = problems.chain(store.iter().flat_map(storage_problems)).chain(data_loss(local));
     let mut problems: Vec<_> = problems.chain(local.adapter.node().problems()).collect();
@@ -89,7 +89,7 @@ pub(super) fn own(local: &LocalServer) -> Vec<HealthFinding> {
         rooms: problem.room_id.into_iter().collect(),
         ..HealthFinding::new(problem.kind, limits::reason(&problem.message))
     });
-    let findings = findings.chain(local.shared.lost_rooms.finding());
+    let findings = findings.chain(local.env.host.lost_rooms.finding());
     merge(findings.map(|finding| HealthFinding { servers: vec![local.options.server_id.clone()], ..finding }).collect())
 }
 

@@ -5,8 +5,9 @@ use std::{sync::Arc, time::Duration};
 use super::table::RoomTable;
 use crate::{
     adapter::Recipient,
+    host::lease_deadline::LeaseDeadline,
     model::{RoomId, ServerId},
-    room::{actor::MAILBOX_CAPACITY, shared::lease_deadline::LeaseDeadline},
+    room::actor::MAILBOX_CAPACITY,
 };
 
 /// A room with more waiting commands refuses. Its senders then slow down, and do not overflow its mailbox any sooner

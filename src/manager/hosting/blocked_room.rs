@@ -15,9 +15,9 @@ use crate::{
         RoomHandle,
         actor::{HOOK_LIMIT, Mailbox, Stop, WeakMailbox, park_failed, unregister},
         core::{Ended, RoomCore},
+        environment::Environment,
         faults::watchdog::{Supervisor, WatchedRoom},
         left_message,
-        shared::Shared,
     },
     util::task::spawn,
 };
@@ -30,7 +30,7 @@ impl Hosting {
     pub(super) fn watch(self: &Arc<Self>, room: &RoomHandle, mailbox: &Mailbox) -> Arc<WatchedRoom> {
         let mailbox = Mutex::new(Some(mailbox.downgrade()));
         let supervisor = RoomSupervisor { hosting: Arc::downgrade(self), room: room.clone(), mailbox };
-        WatchedRoom::new(Arc::clone(room.core_arc()), self.local.shared.health.clone(), Box::new(supervisor))
+        WatchedRoom::new(Arc::clone(room.core_arc()), self.local.env.host.health.clone(), Box::new(supervisor))
     }
 }
 
@@ -57,7 +57,7 @@ impl Supervisor for RoomSupervisor {
         let reason = format!("{hook} has not returned for {} s", blocked_for.as_secs());
         let ended = core.ended.get_or_init(|| {
             let ended = outcome(stop, core.saved_version() > 0, reason.clone());
-            hosting.local.shared.tally.ended(core, &ended);
+            hosting.local.env.tally.ended(core, &ended);
             ended
         });
         core.outbox.close();
@@ -65,14 +65,14 @@ impl Supervisor for RoomSupervisor {
         let exit = ExitGuard { table: Arc::clone(&hosting.table), core: Arc::clone(self.room.core_arc()) };
         let ended = ended.clone();
         spawn(async move {
-            let shared = &hosting.local.shared;
+            let env = &hosting.local.env;
             let core = &exit.core;
             tracing::error!(room = %core.room_id, hook, %ended, "a room is ended although its hook is still running");
-            update_registry(shared, core, &ended).await;
+            update_registry(env, core, &ended).await;
             if let Some(mailbox) = mailbox.upgrade() {
-                mailbox.return_messages(shared, core).await;
+                mailbox.return_messages(env, core).await;
             }
-            dismiss_players(shared, core, &ended);
+            dismiss_players(env, core, &ended);
             drop(exit);
             hosting.compare_soon();
         });
@@ -98,13 +98,13 @@ fn outcome(stop: Option<Stop>, is_saved: bool, reason: String) -> Ended {
     }
 }
 
-async fn update_registry(shared: &Shared, core: &RoomCore, ended: &Ended) {
+async fn update_registry(env: &Environment, core: &RoomCore, ended: &Ended) {
     match ended {
-        Ended::GivenUp(reason) => _ = park_failed(shared, core, reason.clone(), true).await,
-        Ended::Disposed(reason) | Ended::Failed(reason) => _ = unregister(shared, core, reason).await,
+        Ended::GivenUp(reason) => _ = park_failed(env, core, reason.clone(), true).await,
+        Ended::Disposed(reason) | Ended::Failed(reason) => _ = unregister(env, core, reason).await,
         _ => {}
     }
-    if let Some(standby) = shared.standby.get() {
+    if let Some(standby) = env.host.standby.get() {
         if !ended.goes_on() {
             standby.withdraw(&core.room_epoch());
         }
@@ -112,7 +112,7 @@ async fn update_registry(shared: &Shared, core: &RoomCore, ended: &Ended) {
     }
 }
 
-fn dismiss_players(shared: &Shared, core: &RoomCore, ended: &Ended) {
+fn dismiss_players(env: &Environment, core: &RoomCore, ended: &Ended) {
     let reason = if let Ended::Disposed(reason) = ended { reason.as_str() } else { "the room does not respond" };
     let left = left_message(&core.room_id, reason, ended.goes_on());
     for member in core.audience() {
@@ -122,7 +122,7 @@ fn dismiss_players(shared: &Shared, core: &RoomCore, ended: &Ended) {
         core.remove_spectator(member.connection.id());
     }
     for player in core.players() {
-        shared.sessions.remove(player.id(), core);
+        env.sessions.remove(player.id(), core);
         core.remove(player.id());
     }
 }

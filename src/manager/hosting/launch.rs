@@ -20,10 +20,10 @@ use crate::{
         JoinError, RoomContext, RoomHandle,
         actor::{MAILBOX_CAPACITY, Mailbox, RoomActor, RoomReceivers, Start, leave_to_others, unregister},
         core::{Ended, RoomCore},
+        environment::Environment,
         faults::watchdog::in_hook,
         output::outbox::Outbox,
         saves::health::SaveHealth,
-        shared::Shared,
     },
     util::{key_order::InOrder, log_limit::log_limited},
 };
@@ -92,24 +92,25 @@ impl Hosting {
         definition: Definition,
         launch: Launch,
     ) -> (RoomHandle, impl FnOnce() -> AbortHandle + use<>) {
-        let shared = Arc::clone(&self.local.shared);
+        let env = Arc::clone(&self.local.env);
         let (mailbox_sender, mailbox) = mpsc::channel(MAILBOX_CAPACITY);
         let (effects_sender, effects) = mpsc::unbounded_channel();
         let (stop_sender, stop) = watch::channel(None);
-        let outbox = Arc::new(Outbox::new(Arc::clone(&shared.lease)));
-        let clock = shared.clock.clone();
-        let values = Arc::clone(&shared.values);
+        let outbox = Arc::new(Outbox::new(Arc::clone(&env.host.lease)));
+        let clock = env.host.clock.clone();
+        let values = Arc::clone(&env.host.values);
         let core = RoomCore::new(&launch.record, definition.config, clock, values, outbox, effects_sender);
-        let bytes_max = shared.adapter.snapshot_bytes_max();
-        *core.save_health.lock() = SaveHealth::new(shared.health.clone(), bytes_max);
+        let bytes_max = env.host.adapter.snapshot_bytes_max();
+        *core.save_health.lock() = SaveHealth::new(env.host.health.clone(), bytes_max);
         let core = Arc::new(core);
         let handle = RoomHandle::new(Arc::clone(&core), mailbox_sender, Arc::new(stop_sender));
-        let mut context = RoomContext::new(Arc::clone(&core), Arc::clone(&shared.adapter), Arc::clone(&shared.waker));
-        context.release.own = Some(shared.game_release);
+        let mut context =
+            RoomContext::new(Arc::clone(&core), Arc::clone(&env.host.adapter), Arc::clone(&env.calls.waker));
+        context.release.own = Some(env.host.game_release);
         let receivers = RoomReceivers { mailbox: Mailbox::new(mailbox), effects, stop };
         let watched = self.watch(&handle, &receivers.mailbox);
         let closed = self.local.types.check_creation(&launch.record.room_type).err();
-        let admitted = Box::pin(launch.admit(Arc::clone(&shared), Arc::clone(&core), closed));
+        let admitted = Box::pin(launch.admit(Arc::clone(&env), Arc::clone(&core), closed));
         let exit = ExitGuard { table: Arc::clone(&self.table), core };
         let task_handle = handle.clone();
         let task_watched = Arc::clone(&watched);
@@ -121,7 +122,7 @@ impl Hosting {
                 Ok(start) => start,
                 Err(ended) => {
                     let _ = exit.core.ended.set(ended);
-                    receivers.mailbox.return_messages(&shared, &exit.core).await;
+                    receivers.mailbox.return_messages(&env, &exit.core).await;
                     return hosting.upgrade().map_or((), |hosting| hosting.compare_soon());
                 }
             };
@@ -129,23 +130,22 @@ impl Hosting {
                 let reason = "its factory panicked".to_owned();
                 let ended = match start {
                     Start::Restore(start) => {
-                        leave_to_others(&shared, &exit.core, start.former_owner, reason.clone()).await
+                        leave_to_others(&env, &exit.core, start.former_owner, reason.clone()).await
                     }
                     Start::Create { .. } => Ended::Failed(reason.clone()),
                 };
                 let is_kept = !matches!(ended, Ended::Failed(_));
                 let _ = exit.core.ended.set(ended);
-                receivers.mailbox.return_messages(&shared, &exit.core).await;
+                receivers.mailbox.return_messages(&env, &exit.core).await;
                 if is_kept {
                     return;
                 }
-                if let Err(error) = shared.adapter.unregister_room(&exit.core.room_epoch(), &reason).await {
+                if let Err(error) = env.host.adapter.unregister_room(&exit.core.room_epoch(), &reason).await {
                     log_limited!(error, room = %exit.core.room_id, %error, "a failed room could not be unregistered");
                 }
                 return;
             };
-            let ended_room =
-                RoomActor::new(room, context, task_handle, shared, receivers, task_watched).run(start).await;
+            let ended_room = RoomActor::new(room, context, task_handle, env, receivers, task_watched).run(start).await;
             let starts_again = matches!(exit.core.ended.get(), Some(Ended::Panicked(_)));
             let is_orderly =
                 matches!(exit.core.ended.get(), Some(Ended::Disposed(_) | Ended::Moved(_) | Ended::Asleep));
@@ -169,19 +169,21 @@ impl Launch {
     /// Decides how the room starts, or ends it before any game code has run. `closed` says why no join may create it.
     async fn admit(
         mut self,
-        shared: Arc<Shared>,
+        env: Arc<Environment>,
         core: Arc<RoomCore>,
         closed: Option<JoinError>,
     ) -> Result<Start, Ended> {
         let unreadable = || Ended::Lost("its record could not be read".to_owned());
         // A gateway that does not define the type cannot know that it is closed.
         if let Some(closed) = closed.filter(|_| self.record.state == RoomState::Creating)
-            && retry_for(READ_LIMIT, || shared.adapter.is_room_unused(&core.room_id)).await.map_err(|_| unreadable())?
+            && retry_for(READ_LIMIT, || env.host.adapter.is_room_unused(&core.room_id))
+                .await
+                .map_err(|_| unreadable())?
         {
-            unregister(&shared, &core, &closed.to_string()).await;
+            unregister(&env, &core, &closed.to_string()).await;
             return Err(Ended::Failed(closed.to_string()));
         }
-        let read = timeout(READ_LIMIT, retry(|| shared.adapter.details_of_claim(&self.record))).await;
+        let read = timeout(READ_LIMIT, retry(|| env.host.adapter.details_of_claim(&self.record))).await;
         // After a lasting error, the room's own calls fail too, and end it.
         if let Ok(Some((failure, details))) = read.map_err(|_| unreadable())? {
             self.record.failure = failure;
@@ -189,7 +191,7 @@ impl Launch {
                 core.set_max_players(max_players);
             }
             if let Some(probation) = &details.probation {
-                probation::admit(&shared, &core, &self.record, probation).await?;
+                probation::admit(&env, &core, &self.record, probation).await?;
             }
         }
         Ok(Start::of(&self.record, self.snapshot, self.has_run))

@@ -70,7 +70,7 @@ impl Hosting {
     pub(super) fn new(local: Arc<LocalServer>) -> Self {
         let table = Arc::<RoomTable>::default();
         let server_id = local.options.server_id.clone();
-        let lease = Arc::clone(&local.shared.lease);
+        let lease = Arc::clone(&local.env.host.lease);
         let acceptance: Arc<dyn Recipient> = Arc::new(Acceptance { server_id, lease, table: Arc::clone(&table) });
         local.adapter.add_recipient(&acceptance);
         Self {

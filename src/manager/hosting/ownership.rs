@@ -60,7 +60,7 @@ impl Hosting {
             return Err(refusal(AdapterError::Rejected(failed)));
         }
         // The registry learns of a full memory a moment later.
-        let has_memory = self.local.shared.memory.fits().is_none_or(|fits| self.room_count() < fits);
+        let has_memory = self.local.env.host.memory.fits().is_none_or(|fits| self.room_count() < fits);
         if has_memory && self.local.types.definition(&record.room_type).is_some() {
             match self.claim(server, record.room_epoch()).await {
                 Ok(claimed) => return Ok(Some(Owner::Here(claimed))),

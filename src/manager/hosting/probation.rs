@@ -6,12 +6,12 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     adapter::{Consistency, retry},
+    host::crash_markers::Marker,
     model::RoomRegistration,
     registry::{Evidence, Probation, Verdict},
     room::{
         core::{Ended, RoomCore},
-        faults::crash_markers::Marker,
-        shared::Shared,
+        environment::Environment,
     },
     util::task::spawn,
 };
@@ -27,26 +27,26 @@ const REPORT_POLL: Duration = Duration::from_millis(50);
 /// # Errors
 /// How the room has ended, if it must not run.
 pub(super) async fn admit(
-    shared: &Arc<Shared>,
+    env: &Arc<Environment>,
     core: &Arc<RoomCore>,
     record: &RoomRegistration,
     probation: &Probation,
 ) -> Result<(), Ended> {
-    let reported = wait_for_report(shared, record, probation).await;
+    let reported = wait_for_report(env, record, probation).await;
     let probation = reported.as_deref().unwrap_or(probation);
     // A migrating room was running until now, and its former owner waits for it.
     if record.migration.is_none() {
         if let Some(verdict) = probation.verdict() {
-            return Err(park(shared, record, verdict).await);
+            return Err(park(env, record, verdict).await);
         }
         if probation.runs.iter().any(|(_, evidence)| *evidence == Evidence::Aborted) {
-            shared.crash_markers.wait_for_turn().await;
+            env.host.crash_markers.wait_for_turn().await;
         }
     }
     let is_suspect = probation.runs.iter().any(|(_, evidence)| *evidence != Evidence::Innocent);
-    if let Some(marker) = shared.crash_markers.add(core.room_epoch(), is_suspect).await {
+    if let Some(marker) = env.host.crash_markers.add(core.room_epoch(), is_suspect).await {
         core.crash_marker.set(&marker);
-        spawn(supervise(Arc::clone(shared), Arc::clone(core), marker));
+        spawn(supervise(Arc::clone(env), Arc::clone(core), marker));
         // The marker opens at the task's next poll.
         tokio::task::yield_now().await;
     }
@@ -55,7 +55,11 @@ pub(super) async fn admit(
 
 /// A claim can overtake the partner's report of the last run. Returns the probation with that report, if the verdict
 /// depends on it and it comes in time.
-async fn wait_for_report(shared: &Shared, record: &RoomRegistration, probation: &Probation) -> Option<Box<Probation>> {
+async fn wait_for_report(
+    env: &Environment,
+    record: &RoomRegistration,
+    probation: &Probation,
+) -> Option<Box<Probation>> {
     if record.migration.is_some() || probation.verdict().is_some() || !probation.depends_on_last_report() {
         return None;
     }
@@ -63,7 +67,7 @@ async fn wait_for_report(shared: &Shared, record: &RoomRegistration, probation: 
     let reported = async {
         loop {
             sleep(REPORT_POLL).await;
-            if let Ok(details) = shared.adapter.room_details(&record.room_id, Consistency::Linearizable).await {
+            if let Ok(details) = env.host.adapter.room_details(&record.room_id, Consistency::Linearizable).await {
                 let probation = details?.probation?;
                 if !probation.depends_on_last_report() {
                     return Some(probation);
@@ -74,7 +78,7 @@ async fn wait_for_report(shared: &Shared, record: &RoomRegistration, probation: 
     timeout(REPORT_WAIT.checked_sub(since_loss)?, reported).await.ok()?
 }
 
-async fn park(shared: &Shared, record: &RoomRegistration, verdict: Verdict) -> Ended {
+async fn park(env: &Environment, record: &RoomRegistration, verdict: Verdict) -> Ended {
     let room = &record.room_id;
     let run = record.room_epoch();
     let reason = match verdict {
@@ -90,10 +94,10 @@ async fn park(shared: &Shared, record: &RoomRegistration, verdict: Verdict) -> E
     let has_state_or_name = record.snapshot_version.is_some() || record.room_type.kind().has_fixed_id();
     let outcome = if has_state_or_name {
         tracing::error!(%room, reason, "a room is parked because it may crash servers: it is retried after a pause");
-        retry(|| shared.adapter.park_crashing_room(&run, &reason, verdict.pause_ms())).await.map(|()| Ended::Parked)
+        retry(|| env.host.adapter.park_crashing_room(&run, &reason, verdict.pause_ms())).await.map(|()| Ended::Parked)
     } else {
         tracing::error!(%room, reason, "a room is disposed of because it may crash servers");
-        retry(|| shared.adapter.unregister_room(&run, &reason)).await.map(|()| Ended::Failed(reason.clone()))
+        retry(|| env.host.adapter.unregister_room(&run, &reason)).await.map(|()| Ended::Failed(reason.clone()))
     };
     metrics::counter!("roomraft_rooms_failed_total").increment(outcome.is_ok().into());
     outcome.unwrap_or_else(|error| Ended::Lost(error.to_string()))
@@ -101,9 +105,9 @@ async fn park(shared: &Shared, record: &RoomRegistration, verdict: Verdict) -> E
 
 /// Keeps a room's marker until the room ends here or has completed its probation. A call that fails only prolongs the
 /// probation.
-async fn supervise(shared: Arc<Shared>, core: Arc<RoomCore>, _marker: Arc<Marker>) {
+async fn supervise(env: Arc<Environment>, core: Arc<RoomCore>, _marker: Arc<Marker>) {
     if timeout(PROBATION, core.gone.cancelled()).await.is_err() {
         let run = core.room_epoch();
-        let _ = retry(|| shared.adapter.end_probation(&run)).await;
+        let _ = retry(|| env.host.adapter.end_probation(&run)).await;
     }
 }

@@ -40,7 +40,7 @@ impl StaleSeats {
             let seats = hosting.local.adapter.joined_seats(room.id()).await?;
             for seat_id in seats.into_iter().filter(|seat_id| room.core().player_on_seat(*seat_id).is_none()) {
                 if before.contains(&seat_id) {
-                    hosting.local.shared.seat_releases.release(room.id().clone(), seat_id, 0);
+                    hosting.local.env.host.seat_releases.release(room.id().clone(), seat_id, 0);
                 }
                 empty.insert(seat_id);
             }

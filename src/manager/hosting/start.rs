@@ -42,7 +42,7 @@ impl Hosting {
         room: &RoomRegistration,
         milestone: Milestone,
     ) -> Result<(), JoinError> {
-        let (address, mut answers, _awaiting) = self.local.shared.peers.return_address();
+        let (address, mut answers, _awaiting) = self.local.env.calls.peers.return_address();
         let room_id = &room.room_id;
         let began = Instant::now();
         let mut record = room.clone();
@@ -79,7 +79,7 @@ impl Hosting {
             return self.answer_when_started(question);
         }
         let start = PeerMessage::Start { to: owner.clone(), question };
-        if let Err(error) = self.local.shared.peers.send(Some(owner), &start).await {
+        if let Err(error) = self.local.env.calls.peers.send(Some(owner), &start).await {
             tracing::debug!(room = %record.room_id, %error, "cannot ask a room's owner to start it");
         }
     }
@@ -95,7 +95,7 @@ impl Hosting {
             if let Ok(started) = timeout(START_MAX, hosting.start_here(&room, needs_save)).await
                 && let Some(outcome) = started.or_else(refused).or_else(finished)
             {
-                hosting.local.shared.peers.answer(RemoteAnswer { address, outcome, wants_receipt: false });
+                hosting.local.env.calls.peers.answer(RemoteAnswer { address, outcome, wants_receipt: false });
             }
         });
     }

@@ -42,13 +42,13 @@ impl Hosting {
             return;
         }
         *self.sharing.lock() = Some(Sharing { started: BTreeSet::new(), awaits_absent: true });
-        self.local.shared.waker.set_claims_ownerless(true);
+        self.local.env.calls.waker.set_claims_ownerless(true);
         let hosting = Arc::clone(self);
         self.local.spawn_until_stopped(async move {
             sleep(ABSENT_WAIT).await;
             if hosting.is_sharing() {
                 // This server gets the message too.
-                hosting.local.shared.peers.send_soon(None, PeerMessage::Sharing { awaits_absent: false });
+                hosting.local.env.calls.peers.send_soon(None, PeerMessage::Sharing { awaits_absent: false });
             }
             sleep(REST_WAIT).await;
             hosting.end_sharing_everywhere();
@@ -65,20 +65,20 @@ impl Hosting {
                 if sharing.started.insert(other.clone()) && *other != self.local.options.server_id {
                     // It has missed this server's earlier messages, and must notice if this one is lost.
                     let own = PeerMessage::Sharing { awaits_absent: sharing.awaits_absent };
-                    self.local.shared.peers.send_soon(Some(other.clone()), own);
+                    self.local.env.calls.peers.send_soon(Some(other.clone()), own);
                 }
                 if !awaits_absent && std::mem::take(&mut sharing.awaits_absent) {
                     self.claim_now.notify_one();
                 }
             }
             // This node may not know of the other's registration yet, but the leader does.
-            None => self.local.shared.peers.send_soon(Some(other.clone()), PeerMessage::SharingOver {}),
+            None => self.local.env.calls.peers.send_soon(Some(other.clone()), PeerMessage::SharingOver {}),
         }
     }
 
     pub(crate) fn end_sharing(&self) {
         if self.sharing.lock().take().is_some() {
-            self.local.shared.waker.set_claims_ownerless(false);
+            self.local.env.calls.waker.set_claims_ownerless(false);
             self.claim_now.notify_one();
         }
     }
@@ -113,7 +113,7 @@ impl Hosting {
         let Some(Sharing { started, awaits_absent }) = sharing else {
             return Ok(usize::MAX);
         };
-        self.local.shared.peers.send_soon(None, PeerMessage::Sharing { awaits_absent });
+        self.local.env.calls.peers.send_soon(None, PeerMessage::Sharing { awaits_absent });
         // A local read could lack a server that has started.
         let servers = adapter.servers(Consistency::Linearizable).await?;
         if !is_cluster_starting(&started, &servers) {
@@ -127,7 +127,7 @@ impl Hosting {
 
     fn end_sharing_everywhere(&self) {
         if self.is_sharing() {
-            self.local.shared.peers.send_soon(None, PeerMessage::SharingOver {});
+            self.local.env.calls.peers.send_soon(None, PeerMessage::SharingOver {});
             self.end_sharing();
         }
     }

@@ -24,7 +24,7 @@ impl Hosting {
         let _ = timeout(CHECK_MAX, join_all(saved)).await;
         for room in self.unsaved_rooms() {
             log_limited!(warn, room = %room.id(), "a room could not be moved or parked: changes since its last snapshot are lost");
-            self.local.shared.tally.unsaved.lock().insert(room.id().clone());
+            self.local.env.tally.unsaved.lock().insert(room.id().clone());
         }
         self.table.abort_all();
     }
@@ -68,19 +68,19 @@ impl Hosting {
             for room in &disposed {
                 room.stop(Stop::Dispose("the server is stopping".to_owned()));
             }
-            if !self.end_before(&kept, self.local.shared.last_saves.stalled_for(patience)).await
+            if !self.end_before(&kept, self.local.env.host.last_saves.stalled_for(patience)).await
                 || !self.end_before(&disposed, sleep_until(deadline)).await
             {
                 for room in self.table.rooms() {
                     log_limited!(error, room = %room.id(), "a room did not end in time");
-                    self.local.shared.tally.unsaved.lock().insert(room.id().clone());
+                    self.local.env.tally.unsaved.lock().insert(room.id().clone());
                 }
                 return self.table.abort_all();
             }
             for core in disposed.iter().map(RoomHandle::core) {
                 // A graceful stop that this one has cut short must report them.
                 if let Some(ended @ Ended::Disposed(_)) = core.ended.get() {
-                    self.local.shared.tally.state_dropped(core, ended);
+                    self.local.env.tally.state_dropped(core, ended);
                 }
             }
         }

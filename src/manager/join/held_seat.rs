@@ -79,7 +79,7 @@ impl Joins {
             for (room_id, seat_id) in seats {
                 self.seats.give_back(room_id, seat_id);
             }
-            self.local.shared.seat_releases.flush().await;
+            self.local.env.host.seat_releases.flush().await;
         }
     }
 }

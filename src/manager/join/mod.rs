@@ -328,14 +328,14 @@ impl Joins {
         {
             let joined = joined?;
             let session =
-                LocalSession::enter(&self.local.shared, self.hosting.table.room(&joined.room_id), &joined, connection);
+                LocalSession::enter(&self.local.env, self.hosting.table.room(&joined.room_id), &joined, connection);
             return Ok(Entered::Seated(joined, Arc::new(session)));
         }
         // Wait for the room's task to end. Otherwise the next attempt could find the same room in the registry.
         if timeout(END_LIMIT, room.wait_until_ended()).await.is_err() {
             return Err(JoinError::Unavailable("the room is ending: try again".to_owned()).into());
         }
-        let is_dropped = self.local.shared.dev.get().is_some_and(|dev| dev.has_dropped(&room.core().room_epoch()));
+        let is_dropped = self.local.env.host.dev.get().is_some_and(|dev| dev.has_dropped(&room.core().room_epoch()));
         match room.core().ended.get() {
             Some(Ended::Failed(reason)) if !is_dropped => {
                 Err(JoinError::Internal(format!("the room could not be started: {reason}")).into())
@@ -358,7 +358,7 @@ impl Joins {
             self.seats.give_back(room_id.clone(), token.seat_id());
         }
         if was_refused {
-            self.local.shared.seat_releases.flush().await;
+            self.local.env.host.seat_releases.flush().await;
         }
     }
 

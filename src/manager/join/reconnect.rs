@@ -86,7 +86,7 @@ impl DistributedRoomManager {
         };
         tokio::select! {
             _ = self.parts.handovers.wait(None, look, |has_ended| *has_ended) => {}
-            () = self.parts.joins.local.shared.lease.over_for(LEASE_PATIENCE) => {}
+            () = self.parts.joins.local.env.host.lease.over_for(LEASE_PATIENCE) => {}
         }
     }
 }
@@ -111,7 +111,7 @@ impl Joins {
         let found = tokio::select! {
             found = self.handovers.wait(Some(deadline), find, is_final) => found?,
             () = player.connection.closed() => return unavailable("the connection has ended"),
-            () = self.local.shared.lease.over_for(LEASE_PATIENCE) => return unavailable(NO_LEASE),
+            () = self.local.env.host.lease.over_for(LEASE_PATIENCE) => return unavailable(NO_LEASE),
         };
         match found {
             RoomLocation::Elsewhere(redirect) => {
@@ -139,7 +139,7 @@ impl Joins {
     /// The local read saves a request to the leader. A stale result is safe, because the redirect's target checks that
     /// it owns the room.
     pub(super) async fn redirect_after_move(&self, token: &str, former: &ServerId) -> Option<Redirect> {
-        if !self.local.shared.lease.may_act() {
+        if !self.local.env.host.lease.may_act() {
             return None;
         }
         let (room_id, _) = SessionToken::parse(token)?;
@@ -156,7 +156,7 @@ impl Joins {
             Ok(Owner::Here(record)) => self.hosting.ensure_running(server, &record).map(RoomLocation::Here),
             Ok(Owner::Elsewhere(record)) => Ok(RoomLocation::Elsewhere(Redirect::to(&record, None))),
             Err(JoinError::NotFound(_)) => {
-                let dropped = self.local.shared.dev.get().and_then(|dev| dev.why_dropped(room_id));
+                let dropped = self.local.env.host.dev.get().and_then(|dev| dev.why_dropped(room_id));
                 Err(dropped.map_or_else(session_over, JoinError::NotFound))
             }
             Err(error) => Err(error),

@@ -57,7 +57,8 @@ impl LeaseKeeper {
                         let problem = format!("this server waits until the lease of another {server_id} has ended");
                         waiting = Some(
                             self.local
-                                .shared
+                                .env
+                                .host
                                 .health
                                 .report(HealthProblem::of_server(ProblemKind::WaitingServer, problem)),
                         );
@@ -91,7 +92,7 @@ impl LeaseKeeper {
                 }
                 // The first regular heartbeat comes a whole period from now, which may be too late for this lease.
                 if sent.elapsed() > lease.renewal {
-                    self.local.shared.lease.heartbeat_now.notify_one();
+                    self.local.env.host.lease.heartbeat_now.notify_one();
                 }
                 Ok((server, lease))
             };
@@ -144,7 +145,7 @@ impl LeaseKeeper {
             tokio::select! {
                 () = self.local.cancel.cancelled() => return,
                 _ = beat.tick() => {}
-                () = self.local.shared.lease.heartbeat_now.notified() => {}
+                () = self.local.env.host.lease.heartbeat_now.notified() => {}
             }
             match pulse.look(beat.period()).await {
                 Threads::Gone => return,
@@ -183,8 +184,8 @@ impl LeaseKeeper {
     async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
         let sent = self.local.options.clock.boot();
         let answer = self.local.adapter.heartbeat(server).await;
-        let lease = answer.inspect_err(|_| self.local.shared.lease.heartbeat_failed())?;
-        self.local.shared.lease.extend(sent, lease.length);
+        let lease = answer.inspect_err(|_| self.local.env.host.lease.heartbeat_failed())?;
+        self.local.env.host.lease.extend(sent, lease.length);
         Ok(lease)
     }
 
@@ -196,7 +197,7 @@ impl LeaseKeeper {
                 tracing::warn!(server = %server.server_id, "this server's registration is over: its rooms stop, and it registers again");
                 counter!("roomraft_registrations_lost_total").increment(1);
                 self.local.registered.send_replace(None);
-                self.local.shared.lease.end_registration();
+                self.local.env.host.lease.end_registration();
                 self.abandon_rooms("this server is no longer registered in the cluster");
                 self.register_again().await
             }
@@ -212,7 +213,7 @@ impl LeaseKeeper {
             return None;
         }
         let displacement = self.displacement().await;
-        self.local.shared.health.update(&mut self.displaced.lock(), ProblemKind::WaitingServer, displacement.clone());
+        self.local.env.host.health.update(&mut self.displaced.lock(), ProblemKind::WaitingServer, displacement.clone());
         if let Some(problem) = displacement {
             log_limited!(error, server = %self.local.options.server_id, "{problem}");
             return None;

@@ -87,7 +87,7 @@ struct Watcher {
 
 impl Watcher {
     async fn run(&mut self) {
-        let memory = Arc::clone(&self.hosting.local.shared.memory);
+        let memory = Arc::clone(&self.hosting.local.env.host.memory);
         loop {
             let sample_at = Instant::now() + PERIOD;
             while Instant::now() < sample_at && timeout_at(sample_at, memory.room_started.notified()).await.is_ok() {
@@ -104,7 +104,7 @@ impl Watcher {
     async fn trim_if_due(&mut self) {
         let rooms = self.hosting.room_count();
         self.trimmer.count(rooms);
-        if !self.trimmer.is_due(rooms, self.hosting.local.shared.memory.fits(), Instant::now()) {
+        if !self.trimmer.is_due(rooms, self.hosting.local.env.host.memory.fits(), Instant::now()) {
             return;
         }
         let began = Instant::now();
@@ -135,7 +135,7 @@ impl Watcher {
         let policy = *local.overload_policy.lock();
         let is_heeded = policy != OverloadPolicy::Ignore;
         let used = own_memory();
-        local.shared.memory.update(self.memory_limit.filter(|_| is_heeded), used);
+        local.env.host.memory.update(self.memory_limit.filter(|_| is_heeded), used);
         let hundredths = |number: f64| (number * 100.0).round() / 100.0;
         let load = ServerLoad {
             utilisation: hundredths(self.meter.utilisation),

@@ -44,7 +44,7 @@ pub(super) async fn run(hosting: Arc<Hosting>, placement: Arc<Placement>) {
     let mut mover =
         Mover { hosting, placement, shedder: Shedder::default(), measured_at: Instant::now(), named: BTreeSet::new() };
     loop {
-        let now_ms = mover.hosting.local.shared.clock.wall_ms();
+        let now_ms = mover.hosting.local.env.host.clock.wall_ms();
         // At least half a round ahead, or the rooms' times would say too little.
         let number = (now_ms + millis(ROUND) / 2) / millis(ROUND) + 1;
         sleep(Duration::from_millis(number * millis(ROUND) - now_ms)).await;
@@ -60,7 +60,7 @@ impl Mover {
         let loads: Vec<_> = rooms.iter().map(load_of).collect();
         let used: f64 = loads.iter().map(|room| room.time.used).sum();
         let available = std::mem::replace(&mut self.measured_at, Instant::now()).elapsed().as_secs_f64();
-        local.shared.tick_pacing.update(load.is_overloaded, load.cores.map_or(0.0, |cores| used / available / cores));
+        local.env.host.tick_pacing.update(load.is_overloaded, load.cores.map_or(0.0, |cores| used / available / cores));
         let mut servers = ServerList::default();
         if load.is_overloaded && load.cores.is_some() && local.is_serving() {
             servers = local.server_list(Freshness::Current).await.unwrap_or_default();

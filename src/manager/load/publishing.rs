@@ -52,7 +52,7 @@ pub(super) async fn run(hosting: Arc<Hosting>) {
     while loads.changed().await.is_ok() {
         let load = *loads.borrow_and_update();
         let Some((load, server)) = load.zip(local.registration().filter(|_| local.is_active())) else { continue };
-        let report = Report { load, capacity: local.shared.memory.fits() };
+        let report = Report { load, capacity: local.env.host.memory.fits() };
         let is_current = |last: &Written| {
             let is_due = report.rooms_max() < local.options.capacity && last.at.elapsed() >= REFRESH;
             let steps = steps_needed(last.at.elapsed(), last.servers);

@@ -34,7 +34,7 @@ pub(super) async fn fetch(
 }
 
 async fn receive(hosting: &Hosting, owner: &ServerId, room: &RoomEpoch) -> Result<String, String> {
-    let mut transfer = Transfer::open(&hosting.local.shared.peers, owner.clone(), rand::random());
+    let mut transfer = Transfer::open(&hosting.local.env.calls.peers, owner.clone(), rand::random());
     let mut message = ExportStep::Request(room.clone());
     let mut text = String::new();
     loop {
@@ -57,7 +57,7 @@ pub(in crate::manager) fn answer(hosting: Arc<Hosting>, peer: ServerId, transfer
 }
 
 async fn send_state(hosting: &Arc<Hosting>, peer: ServerId, id: u64, room: &RoomEpoch) -> Result<(), String> {
-    let mut transfer = Transfer::open(&hosting.local.shared.peers, peer, id);
+    let mut transfer = Transfer::open(&hosting.local.env.calls.peers, peer, id);
     let text = match take(hosting, room).await {
         Ok(text) => text,
         Err(problem) => return transfer.send(ExportStep::Failed(problem)).await,

@@ -8,8 +8,8 @@ use super::{
     word_delta,
 };
 use crate::{
+    host::standby::{SnapshotId, copy_as_json},
     model::RoomId,
-    room::{SnapshotId, copy_as_json},
     util::words::is_record,
 };
 

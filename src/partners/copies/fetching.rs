@@ -10,9 +10,9 @@ use tokio::{
 
 use super::{Requests, asking::Found, frame::Wanted};
 use crate::{
+    host::standby::SnapshotId,
     model::RoomId,
     partners::{Partner, Partners},
-    room::SnapshotId,
     util::task::join_all,
 };
 

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    host::standby::SnapshotId,
     model::{Epoch, RoomId},
-    room::SnapshotId,
 };
 
 /// The version of a room's copy. Versions compare by epoch, then by the owner's sequence number.

@@ -8,10 +8,10 @@ use tokio::time::{Instant, sleep};
 
 use super::{Copies, frame::Wanted};
 use crate::{
+    host::standby::Standby,
     model::NodeId,
     partners::{Partners, roster::ASKED_FOR, stream},
     quic::{QuicError, write_frame},
-    room::Standby,
 };
 
 /// Interval for updating metrics and expiring copies.

@@ -42,19 +42,19 @@ use tokio::{
     time::Instant,
 };
 
+use super::{Partner, Partners};
+use crate::{
+    host::standby::{NewCopy, SnapshotId, Standby, copy_as_json},
+    model::{RoomEpoch, RoomId},
+};
 use fetching::Request;
-#[cfg(all(feature = "internals", feature = "cli"))]
-pub(crate) use frame::DECODERS;
 use frame::Update;
 use moments::Moments;
 use outbox::Outbox;
 use store::Store;
 
-use super::{Partner, Partners};
-use crate::{
-    model::{RoomEpoch, RoomId},
-    room::{NewCopy, SnapshotId, Standby, copy_as_json},
-};
+#[cfg(all(feature = "internals", feature = "cli"))]
+pub(crate) use frame::DECODERS;
 
 /// Memory limit for the copies of other servers' rooms. Those in words can take a quarter of it more.
 const STORE_BYTES_MAX: usize = 256 * 1024 * 1024;

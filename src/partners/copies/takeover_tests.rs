@@ -20,13 +20,13 @@ use tokio::{
 use super::outbox::Outbox;
 use crate::{
     adapter::{DistributedAdapter, MemoryAdapter},
+    host::standby::{NewCopy, SnapshotId, Standby},
     model::{Epoch, RoomEpoch, RoomId},
     partners::{
         Kind, Partners, stream,
         tests::{PATIENCE, chosen, start, start_with},
     },
     quic::{Hello, StreamHandler},
-    room::{NewCopy, SnapshotId, Standby},
 };
 
 const STORED: SnapshotId = SnapshotId { version: 3, timestamp: 1_000 };

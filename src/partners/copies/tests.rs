@@ -10,8 +10,8 @@ use super::{
     store::{Source, Store},
 };
 use crate::{
+    host::standby::{NewCopy, SnapshotId},
     model::{Epoch, NodeId, RoomEpoch},
-    room::{NewCopy, SnapshotId},
 };
 
 const STORED: SnapshotId = SnapshotId { version: 3, timestamp: 1_000 };

@@ -15,8 +15,11 @@ use super::{
 };
 use crate::{
     codec,
+    host::{
+        json_fallback::JsonFallback,
+        standby::{NewCopy, SnapshotId, copy_as_json},
+    },
     model::{Epoch, RoomEpoch},
-    room::{JsonFallback, NewCopy, SnapshotId, copy_as_json},
     util::{
         sink::{Container, Sink},
         words::{Writer, is_record},

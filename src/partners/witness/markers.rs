@@ -11,9 +11,9 @@ use tracing::{debug, info};
 
 use super::{liveness_check::Evidence, messages::Nonce, port::OpenPort};
 use crate::{
+    host::crash_markers::{CrashMarkers, PartnerSocket, reports::report, table::MarkerTable},
     partners::{Kind, Partner, Partners, stream},
     quic::{Hello, QuicError},
-    room::faults::crash_markers::{CrashMarkers, PartnerSocket, reports::report, table::MarkerTable},
     util::backoff::Backoff,
 };
 

@@ -52,19 +52,17 @@ use tokio::{
 use super::{
     HostedRoom, RoomContext, RoomError, RoomHandle, SaveConfig, Way,
     core::{Ended, RoomCore},
+    environment::Environment,
     error::is_loss,
     faults::watchdog::WatchedRoom,
     saves::Reason,
-    shared::{
-        Shared,
-        memory::{Counted, Stage},
-    },
 };
 use crate::{
     adapter::RunOrigin,
     calls::{receipts::Receipts, reserved::REMOTE_REQUEST},
     connection::write_batch,
     health::ProblemGuard,
+    host::memory::{Counted, Stage},
     model::{PlayerId, SeatId},
     room::effect::Effect,
     util::{lifo_slot, log_limit::log_limited},
@@ -127,7 +125,7 @@ pub(crate) struct RoomActor {
     /// Leads to the [`RoomCore`], which other tasks read too.
     handle: RoomHandle,
     /// The backend, the lease and all else that the rooms of this server share.
-    shared: Arc<Shared>,
+    env: Arc<Environment>,
     /// Commands and stop requests from outside, and effects from hooks and handles.
     receivers: RoomReceivers,
     /// The deadlines of the loop, except those of `empty`.
@@ -251,7 +249,7 @@ impl RoomActor {
         room: Box<dyn HostedRoom>,
         context: RoomContext,
         handle: RoomHandle,
-        shared: Arc<Shared>,
+        env: Arc<Environment>,
         receivers: RoomReceivers,
         watched: Arc<WatchedRoom>,
     ) -> Self {
@@ -263,16 +261,16 @@ impl RoomActor {
             log_limited!(error, room_type = %handle.room_type(), "{problem}");
         }
         Self {
-            timers: Timers::new(core.config.tick_rate, saving.snapshot_interval.unwrap_or(shared.snapshot_interval)),
-            copying: Copying::new(&shared, handle.core_arc(), saving),
+            timers: Timers::new(core.config.tick_rate, saving.snapshot_interval.unwrap_or(env.host.snapshot_interval)),
+            copying: Copying::new(&env, handle.core_arc(), saving),
             gate: Gate::new(core, room.is_game()),
             record: Record { is_locked: core.is_locked(), ..Record::default() },
             absent: AbsentPlayers::default(),
             empty: EmptyRoom::new(WhenEmpty::new(core.config.auto_dispose, saving.sleep_after)),
             transfer: Transfer::default(),
-            work: Background::new(RunningWork::new(watched, Arc::clone(&shared))),
+            work: Background::new(RunningWork::new(watched, Arc::clone(&env))),
             receipts: Receipts::default(),
-            script: shared.script_types.get(handle.room_type()).map(Scripted::new),
+            script: env.host.script_types.get(handle.room_type()).map(Scripted::new),
             view_health: ViewHealth::default(),
             view_problem: None,
             has_state: false,
@@ -282,7 +280,7 @@ impl RoomActor {
             room,
             context,
             handle,
-            shared,
+            env,
             receivers,
         }
     }
@@ -290,7 +288,7 @@ impl RoomActor {
     /// Runs the room from its beginning to its end. Returns what is left to do once the room is gone.
     pub(crate) async fn run(mut self, start: Start) -> Option<Box<EndedRoom>> {
         let is_new = matches!(start, Start::Create { .. });
-        let _present = self.shared.memory.count(Stage::Present);
+        let _present = self.env.host.memory.count(Stage::Present);
         // Box the start and end futures to halve a room's memory.
         let ended = match Box::pin(self.begin(start)).await {
             Ok(()) => self.serve(is_new).await.map_or_else(|ended| ended, Ended::from),
@@ -301,7 +299,7 @@ impl RoomActor {
 
     /// Runs the room's loop until a stop is requested. Returns an error if the room ends for another reason.
     async fn serve(&mut self, is_new: bool) -> Result<Stop, Ended> {
-        self.timers.start(is_new, &self.shared.tick_slots);
+        self.timers.start(is_new, &self.env.host.tick_slots);
         if let Some((_, restarted_at)) = &mut self.transfer.retry {
             *restarted_at = Instant::now();
             self.timers.keep_snapshot_for(SNAPSHOT_KEPT);
@@ -341,7 +339,7 @@ impl RoomActor {
     /// Handles a stop request. If the room is to be parked, first drains the mailbox and waits for background work.
     async fn finish(&mut self, stop: Stop) -> Result<Stop, Ended> {
         if stop == Stop::Park {
-            if self.shared.lost_rooms.is_outage.load(Ordering::Relaxed) {
+            if self.env.host.lost_rooms.is_outage.load(Ordering::Relaxed) {
                 self.note_waiting_state();
             }
             // Refuse new commands, but handle those that were queued before the stop request.
@@ -352,7 +350,7 @@ impl RoomActor {
                 self.handle_item(Item::Command(command)).await;
                 self.finish_hook(Activity::Play).await?;
             }
-            if let Err(error) = self.wait_until_idle(Instant::now() + self.shared.work_patience).await {
+            if let Err(error) = self.wait_until_idle(Instant::now() + self.env.host.work_patience).await {
                 self.ending.take()?;
                 log_limited!(warn, room = %self.core().room_id, %error, "the room is parked while the work of its hooks goes on");
             }
@@ -418,7 +416,7 @@ impl RoomActor {
             return item;
         }
         if self.timers.ticks.is_overdue(Instant::now()) {
-            self.shared.tick_pacing.wait_for_turn().await;
+            self.env.host.tick_pacing.wait_for_turn().await;
         }
         self.timers.ticks.set_due(self.receivers.mailbox.len(), Instant::now());
         self.next_before_tick()
@@ -505,7 +503,7 @@ impl RoomActor {
                 self.send_receipts();
                 Box::pin(self.perform(self.context.saves.interval_passed())).await;
                 let bytes = self.core().stats.lock().state_bytes;
-                self.timers.group_snapshots(&self.shared.snapshot_groups, bytes.unwrap_or(usize::MAX));
+                self.timers.group_snapshots(&self.env.host.snapshot_groups, bytes.unwrap_or(usize::MAX));
             }
             Item::Timer(Timer::EarlySnapshot) => Box::pin(self.perform(self.context.saves.interval_passed())).await,
             Item::Timer(Timer::Game) => Box::pin(self.fire_game_timer()).await,

@@ -26,12 +26,12 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use super::{
     SessionToken,
     core::RoomCore,
+    environment::Environment,
     output::{
         outbox::Outbox,
         packets::state_message,
         recent::{RecentPacket, without_sent},
     },
-    shared::Shared,
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter, retry_for},
@@ -140,12 +140,12 @@ impl Endings {
 
     /// Stores, in the background, the endings of the players who do not prove that they have read `$left`. Call once
     /// the gate has released it.
-    pub(crate) fn keep(mut self, shared: &Shared, core: &RoomCore) {
-        let adapter = Arc::clone(&shared.adapter);
+    pub(crate) fn keep(mut self, env: &Environment, core: &RoomCore) {
+        let adapter = Arc::clone(&env.host.adapter);
         let outbox = Arc::clone(&core.outbox);
         let room_id = core.room_id.clone();
         let kept_ms = millis(KEPT.max(core.config.reconnect_grace));
-        spawn(shared.work.track(Box::pin(async move {
+        spawn(env.work.track(Box::pin(async move {
             let mut proven = HashSet::new();
             let _ = timeout(PROOF_MAX, self.collect_proofs(&outbox, &mut proven)).await;
             self.players.retain(|player| !proven.contains(&player.seat_id));

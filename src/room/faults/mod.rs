@@ -4,10 +4,9 @@
 //! |---|---|
 //! | panic | `blame`, `panic_history`, `restarts`, `panic_reports`; in the room's task, `actor::end::after_panic` |
 //! | block their thread | `watchdog`, `manager::hosting::blocked_room` |
-//! | end the process | `crash_markers` |
+//! | end the process | `host::crash_markers` |
 
 pub(super) mod blame;
-pub(crate) mod crash_markers;
 pub(super) mod panic_history;
 pub(crate) mod panic_reports;
 pub(crate) mod restarts;

@@ -21,9 +21,10 @@ use std::{collections::VecDeque, time::Duration};
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::{RoomError, SnapshotId, error::is_loss};
+use super::{RoomError, error::is_loss};
 use crate::{
     adapter::{AdapterError, AdapterResult, RawSnapshot, SnapshotContent},
+    host::standby::SnapshotId,
     registry::Rejection,
 };
 

@@ -26,9 +26,10 @@ use std::{
 
 use parking_lot::{Condvar, Mutex};
 
-pub(super) use self::queue::Refusal;
 use self::queue::{Grant, Queue};
-use crate::room::Fallback;
+use crate::host::migration::Fallback;
+
+pub(super) use self::queue::Refusal;
 
 /// With a single permit, one room that loops would fail all that wait behind it.
 const PERMITS_MIN: usize = 2;

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::{Hosting, stalled_shard::wait_for_any_shard};
 use crate::{
     adapter::{Consistency, retry},
+    host::migration::Targets,
     manager::{
         DistributedRoomManager,
         local_server::{LocalServer, Phase},
@@ -25,7 +26,6 @@ use crate::{
         DrainReport, DrainedRoom, RoomFate, RoomHandle,
         actor::{Purpose, Stop},
         core::Ended,
-        migration::Targets,
         saves::health::SaveFailure,
     },
     util::task::join_all,
@@ -115,7 +115,7 @@ impl Drain {
             return DrainReport::default();
         }
         if unsaved == UnsavedRooms::End {
-            self.local.shared.tally.begin_stop();
+            self.local.env.tally.begin_stop();
         }
         self.local.announce_draining().await;
         let mut drained = BTreeMap::new();
@@ -139,7 +139,7 @@ impl Drain {
     /// Between a panic and its restart, a room is in no table, and only this server's memory has its last state.
     async fn restart_after_panics(&self) {
         let Some(server) = self.local.registration() else { return };
-        for room in self.local.shared.restarts.due() {
+        for room in self.local.env.restarts.due() {
             if let Ok(Some(record)) = self.local.adapter.room(&room.room_id, Consistency::Linearizable).await
                 && record.epoch == room.epoch
                 && record.server_id.as_ref() == Some(&server.server_id)
@@ -187,7 +187,7 @@ impl Drain {
 
     /// Handles the rooms whose shard has not returned.
     async fn give_up(&self, rooms: &[RoomHandle], unsaved: UnsavedRooms, drained: &mut BTreeMap<RoomId, DrainedRoom>) {
-        if unsaved == UnsavedRooms::End || !self.local.shared.lease.may_act() {
+        if unsaved == UnsavedRooms::End || !self.local.env.host.lease.may_act() {
             return self.park_rooms(rooms, unsaved, drained).await;
         }
         for room in rooms {
@@ -225,7 +225,7 @@ impl Drain {
         tokio::select! {
             biased;
             fate = self.park(room, unsaved) => fate,
-            () = self.local.shared.last_saves.stalled_for(self.local.options.migration_timeout) => {
+            () = self.local.env.host.last_saves.stalled_for(self.local.options.migration_timeout) => {
                 stayed("it did not end in time: a hook is still running, or the registry does not answer")
             }
             () = self.local.lease_lost() => stayed("this server has lost its connection to the cluster"),
@@ -238,12 +238,12 @@ impl Drain {
             tokio::select! {
                 biased;
                 _ = retry(|| room.save_for(Purpose::Stop)) => {}
-                () = self.local.shared.last_saves.stalled_for(self.local.options.migration_timeout / 4) => {}
+                () = self.local.env.host.last_saves.stalled_for(self.local.options.migration_timeout / 4) => {}
             }
             if room.core().save_failure().is_none() {
                 // The save may still wait for its turn. A room that is stuck in a hook has not begun it.
                 let written = pin!(room.core().paced_write.lock());
-                drop(self.local.shared.adapter.unless_stalled(room.id(), written).await);
+                drop(self.local.env.host.adapter.unless_stalled(room.id(), written).await);
             }
             if let Some(failure) = room.core().save_failure().filter(|_| !room.has_ended()) {
                 return keeps_running(failure);

@@ -19,12 +19,9 @@ use super::{
 };
 use crate::{
     adapter::Consistency,
+    host::migration::{RoomToMove, spread},
     model::{RoomId, ServerId, ServerRegistration},
-    room::{
-        DrainedRoom, MigrationError, RoomFate, RoomHandle, RoomMoved,
-        actor::MoveProgress,
-        migration::{RoomToMove, spread},
-    },
+    room::{DrainedRoom, MigrationError, RoomFate, RoomHandle, RoomMoved, actor::MoveProgress},
     util::log_limit::log_limited,
 };
 
@@ -183,7 +180,7 @@ impl Drain {
         first_restores: &FirstRestores,
         pass: &Pass<'_>,
     ) -> Result<RoomMoved, MigrationError> {
-        let adapter = &self.local.shared.adapter;
+        let adapter = &self.local.env.host.adapter;
         if pass.skips_stalled && adapter.is_room_stalled(room.id()).await {
             pass.skip(room);
             let reason = "its shard of Redis is stalled".to_owned();
@@ -197,7 +194,7 @@ impl Drain {
         let mut moving = pin!(async {
             let moving = self.hosting.order_move(room, target, Arc::clone(&progress));
             // A restore in Rust may wait without computing, and then delays no other.
-            if self.local.shared.script_types.get(room.room_type()).is_none() {
+            if self.local.env.host.script_types.get(room.room_type()).is_none() {
                 return moving.await;
             }
             let deadline = Instant::now() + self.local.options.migration_timeout;

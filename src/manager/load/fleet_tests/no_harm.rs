@@ -7,9 +7,9 @@ use super::{
     server::{CAPACITY, MEMORY_LIMIT, Machine, machine, room_type},
 };
 use crate::{
+    host::migration::{RoomToMove, spread},
     manager::OverloadPolicy,
     model::{ServerRegistration, encoding::server_keys::LOAD},
-    room::migration::{RoomToMove, spread},
 };
 
 /// The seconds that a measure needs to forget a load and to reach the others.

@@ -11,12 +11,12 @@ use super::super::{
     trimming::Trimmer,
 };
 use crate::{
+    host::memory::{Counted, Memory, Stage},
     manager::OverloadPolicy,
     model::{
         Epoch, NewServer, Place, RoomType, RoomTypeSpec, ServerId, ServerLoad, ServerRegistration,
         encoding::server_keys::LOAD,
     },
-    room::shared::memory::{Counted, Memory, Stage},
 };
 
 pub(super) const CAPACITY: u32 = 10_000;

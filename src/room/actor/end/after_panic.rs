@@ -34,7 +34,7 @@ impl RoomActor {
         if !self.core().has_started() {
             return Ended::Failed(reason);
         }
-        self.shared.tally.state_dropped(self.core(), &reason);
+        self.env.tally.state_dropped(self.core(), &reason);
         // Discard the failed hook's output along with its state.
         while self.receivers.effects.try_recv().is_ok() {}
         self.gate.drop_last_hook();
@@ -64,7 +64,7 @@ impl RoomActor {
             // Without a sender, the state itself is the likely cause.
             self.store_copy(copy.as_ref().filter(|_| self.context.blame.cause().is_some())).await;
             let reason = format!("it has failed too often: {reason}");
-            return match park_failed(&self.shared, self.core(), reason.clone(), true).await {
+            return match park_failed(&self.env, self.core(), reason.clone(), true).await {
                 Ended::Parked => Ended::GivenUp(reason),
                 ended => ended,
             };
@@ -75,9 +75,9 @@ impl RoomActor {
         let may_repeat = !is_spoiled && self.context.blame.has_hook_panicked();
         let after_version = voiding.map(|id| id.version).or(stored);
         let undone = Undone { messages: self.gate.inputs.undo(safe_inputs, may_repeat), after_version };
-        self.shared.restarts.keep_inputs(&self.core().room_id, &self.core().players(), undone);
+        self.env.restarts.keep_inputs(&self.core().room_id, &self.core().players(), undone);
         if let Some((content, snapshot_version)) = copy.clone().zip(after_version) {
-            self.shared.restarts.keep_copy(self.core().room_epoch(), snapshot_version, content);
+            self.env.restarts.keep_copy(self.core().room_epoch(), snapshot_version, content);
         }
         if let Some((content, follows)) = copy.clone().zip(voiding) {
             self.send_kept_copy(content, follows);
@@ -100,7 +100,7 @@ impl RoomActor {
         let is_locked = Some(self.core().is_locked());
         let update = merged(RoomUpdate { is_locked, ..RoomUpdate::default() }, std::mem::take(&mut self.record.update));
         let room = self.core().room_epoch();
-        let told = self.shared.adapter.update_room(&room, update);
+        let told = self.env.host.adapter.update_room(&room, update);
         let _ = timeout_at(Instant::now() + LAST_MAX, told).await;
         let away_ms = millis(self.core().config.reconnect_grace.max(MOVE_GRACE));
         for player in self.core().players() {
@@ -114,11 +114,11 @@ impl RoomActor {
 
     /// Whether the room is empty and would soon have been disposed of anyway.
     async fn is_unused(&mut self) -> bool {
-        let is_kept = !self.empty.ends_when_vacant() || self.empty.waits_until(&self.shared.lease).is_some();
+        let is_kept = !self.empty.ends_when_vacant() || self.empty.waits_until(&self.env.host.lease).is_some();
         if is_kept || self.context.has_open_requests() || self.core().player_count() > 0 {
             return false;
         }
-        matches!(is_vacant(&self.shared, self.handle.core()).await, Ok(Vacancy::Free))
+        matches!(is_vacant(&self.env, self.handle.core()).await, Ok(Vacancy::Free))
     }
 
     /// Waits for in-flight snapshots, so that the room restarts from the newest. Output held for a later save is
@@ -127,7 +127,7 @@ impl RoomActor {
         let deadline = Instant::now() + LAST_MAX;
         while self.context.saves.is_writing() {
             let Some(mut steps) = self.next_write(deadline).await else { return };
-            steps.retain(|step| matches!(step, Step::Release) && self.shared.lease.may_act());
+            steps.retain(|step| matches!(step, Step::Release) && self.env.host.lease.may_act());
             self.perform(steps).await;
         }
     }

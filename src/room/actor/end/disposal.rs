@@ -13,8 +13,8 @@ use crate::{
         actor::{Hook, Purpose, RoomActor, is_loss, wait_for_abandon},
         core::{Ended, RoomCore},
         endings::Endings,
+        environment::Environment,
         output::packets::left_message,
-        shared::Shared,
     },
     util::log_limit::log_limited,
 };
@@ -74,9 +74,9 @@ impl RoomActor {
         }
         let calls = self.context.with_calls(|calls| calls.unstored());
         self.wait_for_recorded_entry().await;
-        let is_removed = unregister_with(&self.shared, self.core(), reason, &calls).await;
+        let is_removed = unregister_with(&self.env, self.core(), reason, &calls).await;
         if is_removed {
-            self.shared.restarts.forget(&self.core().room_id);
+            self.env.restarts.forget(&self.core().room_id);
         }
         self.return_messages_if_unused();
         if is_removed && (!self.gate.is_holding() || self.is_still_owner().await) {
@@ -85,7 +85,7 @@ impl RoomActor {
             }
             self.send_last_receipts();
             if let Some(endings) = endings {
-                endings.keep(&self.shared, self.core());
+                endings.keep(&self.env, self.core());
             }
         } else if self.gate.is_holding() && !is_saved {
             self.send_to_next_owner(&players);
@@ -101,7 +101,7 @@ impl RoomActor {
         let told: HashSet<_> = players.iter().filter_map(|player| Some(player.connection()?.id())).collect();
         self.core().outbox.discard_if(|connection| told.contains(&connection));
         if let Some(endings) = endings {
-            endings.keep(&self.shared, self.core());
+            endings.keep(&self.env, self.core());
         }
         self.core().pending_endings.wait().await;
     }
@@ -117,7 +117,7 @@ impl RoomActor {
     async fn call_last_hooks(&mut self, reason: &str) {
         for player in self.core().players() {
             self.core().remove(player.id());
-            self.shared.sessions.remove(player.id(), self.core());
+            self.env.sessions.remove(player.id(), self.core());
             match self.run_hook(Hook::Leave(&player, reason)).await {
                 None => return,
                 Some(Err(error)) if error.is_fatal() => {
@@ -157,16 +157,16 @@ impl RoomActor {
 
 /// Removes the room from the registry; retries until the registry answers. Returns `false` if the removal is
 /// rejected.
-pub(crate) async fn unregister(shared: &Shared, core: &RoomCore, reason: &str) -> bool {
-    unregister_with(shared, core, reason, &[]).await
+pub(crate) async fn unregister(env: &Environment, core: &RoomCore, reason: &str) -> bool {
+    unregister_with(env, core, reason, &[]).await
 }
 
 /// Like [`unregister`], and stores the room's last calls of services in the same step.
-async fn unregister_with(shared: &Shared, core: &RoomCore, reason: &str, calls: &[Arc<PendingCall>]) -> bool {
+async fn unregister_with(env: &Environment, core: &RoomCore, reason: &str, calls: &[Arc<PendingCall>]) -> bool {
     let room = &core.room_epoch();
     let ended = retry(|| async {
-        let permit = shared.registry_permits.ending().await;
-        shared.with_permit(permit, &room.room_id, pin!(shared.caller.end_room(room, reason, calls))).await
+        let permit = env.host.registry_permits.ending().await;
+        env.host.with_permit(permit, &room.room_id, pin!(env.calls.caller.end_room(room, reason, calls))).await
     });
     match ended.await {
         Err(error) if !is_loss(&error) => {

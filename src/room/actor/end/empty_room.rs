@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::room::{actor::Countdown, shared::lease_deadline::LeaseDeadline};
+use crate::{host::lease_deadline::LeaseDeadline, room::actor::Countdown};
 
 /// The minimum time that a woken room stays awake, and the interval for checking whether it is idle.
 pub(super) const LINGER: Duration = Duration::from_millis(500);

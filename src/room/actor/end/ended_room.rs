@@ -18,7 +18,7 @@ use crate::{
             },
         },
         core::Ended,
-        shared::Shared,
+        environment::Environment,
     },
     util::{log_limit::log_limited, task::spawn},
 };
@@ -26,7 +26,7 @@ use crate::{
 pub(crate) struct EndedRoom {
     room: Box<dyn HostedRoom>,
     context: RoomContext,
-    shared: Arc<Shared>,
+    env: Arc<Environment>,
     effects: UnboundedReceiver<Effect>,
     work: RunningWork,
     room_messages: RoomMessages,
@@ -48,7 +48,7 @@ impl RoomActor {
             is_removed: matches!(ended, Ended::Disposed(_)) && !self.gate.is_holding(),
             room: self.room,
             context: self.context,
-            shared: self.shared,
+            env: self.env,
             effects: self.receivers.effects,
             work: self.work.of_hooks,
             room_messages: self.gate.room_messages,
@@ -62,8 +62,8 @@ impl EndedRoom {
         while let Some(output) = self.work.next().await {
             tokio::select! {
                 biased;
-                () = work_expired(&self.shared, &self.context.core) => return,
-                () = self.shared.lease.renewed() => {}
+                () = work_expired(&self.env, &self.context.core) => return,
+                () = self.env.host.lease.renewed() => {}
             }
             self.call_closure(*output);
         }
@@ -93,11 +93,11 @@ impl EndedRoom {
                 Effect::SendToRoom(message) => self.room_messages.send(vec![message], &core.effects),
                 Effect::Request(open) => {
                     open.release();
-                    let asking = ask_in_background(&self.shared, core, &open);
+                    let asking = ask_in_background(&self.env, core, &open);
                     // Keep `open` until the answer, because a player's leave may wait for it.
                     spawn(async move { drop((asking.await, open)) });
                 }
-                Effect::Answer(answer) => self.shared.peers.answer(answer),
+                Effect::Answer(answer) => self.env.calls.peers.answer(answer),
                 _ => {}
             }
         }

@@ -24,7 +24,7 @@ impl RoomActor {
             self.handle.wait_until_ended().await;
             return None;
         }
-        if !matches!(ended, Ended::Disposed(_)) && !self.shared.lease.may_act() {
+        if !matches!(ended, Ended::Disposed(_)) && !self.env.host.lease.may_act() {
             // Without a lease the messages of the last hook must not be sent.
             self.gate.drop_messages();
         }
@@ -41,12 +41,12 @@ impl RoomActor {
             // Restoring from a copy failed. Restart the room, this time from its snapshot.
             Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring && self.is_from_copy() => {
                 log_limited!(warn, room = %self.core().room_id, reason, "a room's copy cannot be restored: it goes on from its snapshot");
-                self.shared.restarts.drop_copy(&self.core().room_id);
+                self.env.restarts.drop_copy(&self.core().room_id);
                 Ended::Panicked(reason)
             }
             Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring => {
                 let former_owner = self.transfer.former_owner.take();
-                leave_to_others(&self.shared, self.core(), former_owner, reason).await
+                leave_to_others(&self.env, self.core(), former_owner, reason).await
             }
             Ended::Panicked(reason) => self.after_panic(reason).await,
             other => other,
@@ -77,7 +77,7 @@ impl RoomActor {
             self.release_events();
         }
         tracing::debug!(room = %self.core().room_id, %ended, "a room has ended here");
-        self.shared.tally.ended(self.core(), &ended);
+        self.env.tally.ended(self.core(), &ended);
         // Set `ended` before notifying the players, so that an immediate retry sees that the room has ended.
         let _ = self.core().ended.set(ended.clone());
         match &ended {
@@ -85,7 +85,7 @@ impl RoomActor {
             Ended::Failed(reason) => {
                 self.tell_players(reason, false);
                 self.wait_for_recorded_entry().await;
-                unregister(&self.shared, self.core(), reason).await;
+                unregister(&self.env, self.core(), reason).await;
             }
             Ended::Moved(owner) => self.forward_to_new_owner(owner).await,
             Ended::Panicked(_) => self.tell_players("the room starts again from its last saved state", true),
@@ -99,7 +99,7 @@ impl RoomActor {
             }
         }
         self.dismiss_spectators(&ended);
-        self.receivers.mailbox.return_messages(&self.shared, self.handle.core()).await;
+        self.receivers.mailbox.return_messages(&self.env, self.handle.core()).await;
         self.forget_players();
         self.into_ended(&ended)
     }
@@ -122,15 +122,15 @@ impl RoomActor {
                 None => "the room ends, because it has no snapshot",
             };
             tracing::error!(%room, snapshot_version, %error, "the last state was not saved: {loss}");
-            self.shared.tally.unsaved.lock().insert(room.clone());
-            self.shared.lost_rooms.keep_last_states(vec![room.clone()]).await;
+            self.env.tally.unsaved.lock().insert(room.clone());
+            self.env.host.lost_rooms.keep_last_states(vec![room.clone()]).await;
         } else {
             self.core().saved_for_stop.set();
         }
         let ended = self.release_ownership().await;
         if self.transfer.is_untried && ended == Ended::Parked {
             // The claim has counted as an attempt. If this fails, the room is tried again after its pause.
-            let _ = self.shared.adapter.retry_room(&self.core().room_id).await;
+            let _ = self.env.host.adapter.retry_room(&self.core().room_id).await;
         }
         ended
     }
@@ -143,7 +143,7 @@ impl RoomActor {
         let is_locked = is_changing.then(|| self.core().is_locked());
         let parked = RoomUpdate { state: Some(RoomState::Parked), is_locked, ..RoomUpdate::default() };
         let room = self.core().room_epoch();
-        let adapter = &*self.shared.adapter;
+        let adapter = &*self.env.host.adapter;
         match retry(|| adapter.update_room(&room, parked.clone())).await {
             Ok(()) => Ended::Parked,
             Err(error @ AdapterError::Rejected(_)) if !is_loss(&error) => {
@@ -180,7 +180,7 @@ impl RoomActor {
 
     fn forget_players(&self) {
         for player in self.core().players() {
-            self.shared.sessions.remove(player.id(), self.core());
+            self.env.sessions.remove(player.id(), self.core());
             self.core().remove(player.id());
         }
     }

@@ -11,8 +11,8 @@ use crate::{
     room::{
         Ending,
         actor::RoomActor,
+        environment::Environment,
         output::packets::{left_message, redirect_message},
-        shared::Shared,
     },
     util::task::spawn,
 };
@@ -50,30 +50,30 @@ impl RoomActor {
         };
         let players: Vec<ConnectedPlayer> = self.core().players().into_iter().filter_map(connected).collect();
         if !players.is_empty() {
-            let shared = Arc::clone(&self.shared);
+            let env = Arc::clone(&self.env);
             let lost = self.core().room_epoch();
             let reason = reason.to_owned();
-            spawn(async move { notify_players(&shared, &lost, &reason, &players).await });
+            spawn(async move { notify_players(&env, &lost, &reason, &players).await });
         }
     }
 }
 
-async fn notify_players(shared: &Shared, lost: &RoomEpoch, reason: &str, players: &[ConnectedPlayer]) {
+async fn notify_players(env: &Environment, lost: &RoomEpoch, reason: &str, players: &[ConnectedPlayer]) {
     let deadline = Instant::now() + OWNER_WAIT;
-    let mut found = locate_room(shared, lost).await;
+    let mut found = locate_room(env, lost).await;
     while matches!(found, RoomLocation::Unknown) && Instant::now() < deadline {
         tokio::time::sleep(POLL_INTERVAL).await;
-        found = locate_room(shared, lost).await;
+        found = locate_room(env, lost).await;
     }
     let is_elsewhere = |ConnectedPlayer { player_id, connection, .. }: &ConnectedPlayer| {
-        let rooms = shared.sessions.rooms(player_id);
+        let rooms = env.sessions.rooms(player_id);
         rooms.iter().filter_map(|room| room.player(player_id)).any(|player| player.is_on(connection.id()))
     };
     for player in players.iter().filter(|player| !is_elsewhere(player)) {
         let message = match &found {
             RoomLocation::Owned(owner) => redirect_message(owner, player.session_token.clone()),
             RoomLocation::Unknown => left_message(&lost.room_id, reason, true),
-            RoomLocation::Gone => match Ending::find(&*shared.adapter, &player.session_token).await {
+            RoomLocation::Gone => match Ending::find(&*env.host.adapter, &player.session_token).await {
                 Ok(Some(ending)) => {
                     ending.send_to(&player.connection);
                     continue;
@@ -85,8 +85,8 @@ async fn notify_players(shared: &Shared, lost: &RoomEpoch, reason: &str, players
     }
 }
 
-async fn locate_room(shared: &Shared, lost: &RoomEpoch) -> RoomLocation {
-    match shared.adapter.room(&lost.room_id, Consistency::Linearizable).await {
+async fn locate_room(env: &Environment, lost: &RoomEpoch) -> RoomLocation {
+    match env.host.adapter.room(&lost.room_id, Consistency::Linearizable).await {
         Ok(Some(room)) if room.server_id.is_some() && room.epoch > lost.epoch => RoomLocation::Owned(Box::new(room)),
         Ok(None) => RoomLocation::Gone,
         Ok(Some(_)) | Err(_) => RoomLocation::Unknown,

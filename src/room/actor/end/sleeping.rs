@@ -39,11 +39,11 @@ impl RoomActor {
         if !self.is_at_rest() || self.is_still_unused().await.unwrap_or(true) {
             return;
         }
-        let shared = Arc::clone(&self.shared);
-        shared.seat_releases.flush().await;
-        let permit = shared.registry_permits.ending().await;
+        let env = Arc::clone(&self.env);
+        env.host.seat_releases.flush().await;
+        let permit = env.host.registry_permits.ending().await;
         let room_id = self.core().room_id.clone();
-        let saved = shared.with_permit(permit, &room_id, pin!(self.save_now(Purpose::Plain))).await;
+        let saved = env.host.with_permit(permit, &room_id, pin!(self.save_now(Purpose::Plain))).await;
         match saved {
             Ok(version) if self.is_at_rest() => self.fall_asleep(version).await,
             Ok(_) => {}
@@ -56,7 +56,7 @@ impl RoomActor {
     }
 
     fn is_at_rest(&mut self) -> bool {
-        if self.gate.room_messages.keeps_awake(&self.shared.waker) {
+        if self.gate.room_messages.keeps_awake(&self.env.calls.waker) {
             return false;
         }
         self.context.expire_requests();
@@ -75,15 +75,15 @@ impl RoomActor {
     /// have succeeded and another server may already have woken the room.
     async fn fall_asleep(&mut self, version: u64) {
         self.send_receipts();
-        let shared = Arc::clone(&self.shared);
+        let env = Arc::clone(&self.env);
         let room = self.core().room_epoch();
-        let wakes_at = self.context.next_timer_in().map(|wait| shared.clock.wall_ms().saturating_add(millis(wait)));
+        let wakes_at = self.context.next_timer_in().map(|wait| env.host.clock.wall_ms().saturating_add(millis(wait)));
         let terms = Sleep::new(wakes_at, self.saving.expire_after.map(millis));
         self.core().is_closing.store(true, Ordering::Release);
         let is_refused = tokio::select! {
             biased;
             // Treat lost ownership as success: an earlier attempt may have put the room to sleep.
-            answer = retry(|| shared.adapter.put_to_sleep(&room, version, terms)) => answer.is_err_and(|error| !is_loss(&error)),
+            answer = retry(|| env.host.adapter.put_to_sleep(&room, version, terms)) => answer.is_err_and(|error| !is_loss(&error)),
             _ = wait_for_abandon(&mut self.receivers.stop) => false,
         };
         if is_refused {

@@ -38,7 +38,7 @@ impl RoomActor {
         if !self.empty.ends_when_vacant() {
             // A room that loads its members from a database may refuse everybody until it has them.
             let wait = if self.empty.policy() == WhenEmpty::End || self.gate.starts_work() { LONG_WAIT } else { WAIT };
-            self.empty.await_first_use(Countdown::start(wait, &self.shared.lease));
+            self.empty.await_first_use(Countdown::start(wait, &self.env.host.lease));
         }
     }
 
@@ -52,7 +52,7 @@ impl RoomActor {
         if self.empty.awaits_first_use() || hides_end {
             let recorded = CancellationToken::new();
             self.empty.set_entered(recorded.clone());
-            let adapter = Arc::clone(&self.shared.adapter);
+            let adapter = Arc::clone(&self.env.host.adapter);
             let core = Arc::clone(self.handle.core_arc());
             spawn(async move {
                 let _recorded = recorded.drop_guard();
@@ -74,26 +74,26 @@ impl RoomActor {
         self.empty.set_used();
         let room = self.core().room_epoch();
         tokio::select! {
-            _ = retry(|| self.shared.adapter.set_room_used(&room)) => {}
+            _ = retry(|| self.env.host.adapter.set_room_used(&room)) => {}
             _ = wait_for_abandon(&mut self.receivers.stop) => {}
         }
     }
 
     /// Returns whether only joins have needed the room so far.
     pub(super) async fn is_still_unused(&mut self) -> AdapterResult<bool> {
-        if self.empty.awaits_first_use() && !self.shared.adapter.is_room_unused(self.handle.id()).await? {
+        if self.empty.awaits_first_use() && !self.env.host.adapter.is_room_unused(self.handle.id()).await? {
             self.empty.set_used();
         }
         Ok(self.empty.awaits_first_use())
     }
 
     pub(in crate::room::actor) async fn remove_if_unused(&mut self) {
-        if !self.empty.is_use_check_due(&self.shared.lease) {
+        if !self.empty.is_use_check_due(&self.env.host.lease) {
             return;
         }
         let is_unused = matches!(self.is_still_unused().await, Ok(true));
         if is_unused && self.is_deserted() {
-            match is_vacant(&self.shared, self.handle.core()).await {
+            match is_vacant(&self.env, self.handle.core()).await {
                 Ok(Vacancy::Free) if self.is_deserted() => {
                     self.empty.end_unused();
                     self.ending.set(Ended::Disposed("nobody has entered it".to_owned()));
@@ -104,7 +104,7 @@ impl RoomActor {
             }
         }
         if self.empty.awaits_first_use() {
-            self.empty.await_first_use(Countdown::start(RECHECK, &self.shared.lease));
+            self.empty.await_first_use(Countdown::start(RECHECK, &self.env.host.lease));
         }
     }
 
@@ -114,7 +114,7 @@ impl RoomActor {
     }
 
     fn is_end_reported(&self) -> bool {
-        self.shared.caller.end_service.get().is_some()
+        self.env.calls.caller.end_service.get().is_some()
     }
 
     fn is_deserted(&self) -> bool {

@@ -35,7 +35,7 @@ impl RoomActor {
         if !self.view_health.failed(failure, Instant::now()) {
             self.view_problem = None;
         } else if self.view_problem.is_none() {
-            self.view_problem = Some(self.shared.health.report(HealthProblem {
+            self.view_problem = Some(self.env.host.health.report(HealthProblem {
                 kind: ProblemKind::FailingView,
                 room_id: Some(core.room_id.clone()),
                 message: format!("its players get no state since its restore, so fix the view or roll back: {error}"),

@@ -13,7 +13,7 @@ use crate::{
     room::{
         actor::{Done, RoomActor},
         core::{Ended, RoomCore},
-        shared::Shared,
+        environment::Environment,
     },
     util::{
         log_limit::log_limited,
@@ -28,7 +28,7 @@ impl RoomActor {
         answers: Vec<RemoteAnswer>,
     ) {
         for answer in answers {
-            self.shared.peers.answer(answer);
+            self.env.calls.peers.answer(answer);
         }
         for open in requests {
             open.release();
@@ -61,7 +61,7 @@ impl RoomActor {
     pub(in crate::room::actor) fn send_receipts(&mut self) {
         let stored = self.context.saves.stored_version().unwrap_or(0);
         let due = self.receipts.take_due(stored, |target| self.context.is_waiting_for(target));
-        self.shared.dispatcher.send_receipts(due);
+        self.env.calls.dispatcher.send_receipts(due);
     }
 
     /// Waits in the background for the open requests to finish, then tells their target rooms that no request will be
@@ -72,17 +72,17 @@ impl RoomActor {
         if requests.is_empty() && receipts.is_empty() {
             return;
         }
-        let shared = Arc::clone(&self.shared);
+        let env = Arc::clone(&self.env);
         spawn(async move {
             while let Some(Done::Answered(open, asked)) = requests.next().await {
                 receipts.closed(&open.request, &asked, 0);
             }
-            shared.dispatcher.send_receipts(receipts.take_due(u64::MAX, |_| false));
+            env.calls.dispatcher.send_receipts(receipts.take_due(u64::MAX, |_| false));
         });
     }
 
     fn send_request(&self, open: OpenRequest) {
-        let task = ask_in_background(&self.shared, self.handle.core_arc(), &open);
+        let task = ask_in_background(&self.env, self.handle.core_arc(), &open);
         self.work.requests.push(Box::pin(async move {
             let stopped = || Asked::unanswered(true, "the server is stopping".to_owned());
             Done::Answered(Box::new(open), task.await.ok().flatten().unwrap_or_else(stopped))
@@ -92,11 +92,11 @@ impl RoomActor {
 
 /// Sends a request from a separate task, which keeps running if the room is disposed of.
 pub(in crate::room::actor) fn ask_in_background(
-    shared: &Arc<Shared>,
+    env: &Arc<Environment>,
     core: &Arc<RoomCore>,
     open: &OpenRequest,
 ) -> impl Future<Output = Result<Option<Asked>, JoinError>> + use<> {
-    let shared = Arc::clone(shared);
+    let env = Arc::clone(env);
     let core = Arc::clone(core);
     let request = open.request.clone();
     let timeout = open.timeout;
@@ -105,8 +105,8 @@ pub(in crate::room::actor) fn ask_in_background(
     spawn_detached(async move {
         let asking = async {
             match &call {
-                Some(pending) => Asked::of_service(Box::pin(shared.caller.ask(pending, &*core)).await),
-                None => shared.dispatcher.ask(request, Some(core.room_id.clone()), timeout, was_sent).await,
+                Some(pending) => Asked::of_service(Box::pin(env.calls.caller.ask(pending, &*core)).await),
+                None => env.calls.dispatcher.ask(request, Some(core.room_id.clone()), timeout, was_sent).await,
             }
         };
         let asked = tokio::select! {

@@ -115,7 +115,7 @@ impl RoomActor {
     pub(in crate::room::actor) async fn flush_events(&mut self) {
         if self.room.is_game() && self.gate.outbox.has_events() {
             self.show_now().await;
-            if !self.ending.is_set() && self.shared.lease.may_act() {
+            if !self.ending.is_set() && self.env.host.lease.may_act() {
                 self.gate.open();
                 self.gate.close();
             }

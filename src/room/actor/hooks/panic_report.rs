@@ -30,7 +30,7 @@ impl RoomActor {
             let state = state.flatten().ok().flatten().and_then(|text| serde_json::from_str(&text).ok());
             let mut report = json!(self.snapshot_of(state.unwrap_or_default()));
             report["panic"] = json!(call);
-            self.shared.panic_reports.insert(self.handle.id(), report.to_string(), failure);
+            self.env.panic_reports.insert(self.handle.id(), report.to_string(), failure);
         }
     }
 }

@@ -4,10 +4,12 @@ use std::sync::{Arc, Weak};
 
 use futures_util::{FutureExt, future::OptionFuture};
 
-use crate::room::{
-    actor::{RoomActor, wait_for_abandon},
-    faults::watchdog::{is_slow, mark_slow},
-    shared::{priority_semaphore::PriorityPermit, script_types::ScriptType},
+use crate::{
+    host::{priority_semaphore::PriorityPermit, script_types::ScriptType},
+    room::{
+        actor::{RoomActor, wait_for_abandon},
+        faults::watchdog::{is_slow, mark_slow},
+    },
 };
 
 /// The name of the hook that runs a script's `upgrade` and `onRestore`.

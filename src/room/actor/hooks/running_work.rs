@@ -13,14 +13,14 @@ use super::guard::panicked;
 use crate::room::{
     RoomError,
     core::RoomCore,
+    environment::Environment,
     faults::watchdog::{WORK, WatchedRoom, in_hook},
-    shared::Shared,
     work::{HookWork, Progress, WORK_AFTER_END},
 };
 
 pub(in crate::room::actor) struct RunningWork {
     room: Arc<WatchedRoom>,
-    shared: Arc<Shared>,
+    env: Arc<Environment>,
     tasks: FuturesUnordered<JoinHandle<Option<Box<WorkOutput>>>>,
 }
 
@@ -31,8 +31,8 @@ pub(in crate::room::actor) struct WorkOutput {
 }
 
 impl RunningWork {
-    pub(in crate::room::actor) fn new(room: Arc<WatchedRoom>, shared: Arc<Shared>) -> Self {
-        Self { room, shared, tasks: FuturesUnordered::new() }
+    pub(in crate::room::actor) fn new(room: Arc<WatchedRoom>, env: Arc<Environment>) -> Self {
+        Self { room, env, tasks: FuturesUnordered::new() }
     }
 
     pub(in crate::room::actor) fn is_empty(&self) -> bool {
@@ -41,13 +41,13 @@ impl RunningWork {
 
     pub(in crate::room::actor) fn start(&self, HookWork { mut future, mut progress, .. }: HookWork) {
         let core = Arc::clone(&self.room.core);
-        let shared = Arc::clone(&self.shared);
-        progress.start(&shared.work);
+        let env = Arc::clone(&self.env);
+        progress.start(&env.work);
         let running = poll_fn(move |context| in_hook(WORK, || future.poll_unpin(context)));
         self.tasks.push(self.room.spawn(Box::pin(async move {
             let outcome = tokio::select! {
                 biased;
-                () = work_expired(&shared, &core) => return None,
+                () = work_expired(&env, &core) => return None,
                 outcome = AssertUnwindSafe(running).catch_unwind() => outcome.map_err(|panic| panicked(&*panic)),
             };
             progress.await_closure();
@@ -75,10 +75,10 @@ impl RunningWork {
 }
 
 /// Resolves when the room's work must be given up.
-pub(in crate::room::actor) async fn work_expired(shared: &Shared, core: &RoomCore) {
+pub(in crate::room::actor) async fn work_expired(env: &Environment, core: &RoomCore) {
     let expired = async {
         core.gone.cancelled().await;
         sleep_until(*core.work_deadline.get_or_init(|| Instant::now() + WORK_AFTER_END)).await;
     };
-    shared.work.cancel.run_until_cancelled(expired).await;
+    env.work.cancel.run_until_cancelled(expired).await;
 }

@@ -63,7 +63,7 @@ impl RoomActor {
         let room = &self.core().room_id;
         let retry = self.transfer.retry.filter(|(version, _)| self.context.saves.stored_version() == Some(*version));
         let retried_for = retry.map(|(_, restarted_at)| restarted_at.elapsed());
-        let (verdict, charged) = self.shared.restarts.admit(
+        let (verdict, charged) = self.env.restarts.admit(
             self.core().room_epoch(),
             &self.core().players(),
             &self.context.blame,

@@ -11,12 +11,12 @@ use crate::{
     adapter::AdapterResult,
     calls::{answer::Asked, request::OpenRequest},
     connection::{Connection, ConnectionId},
+    host::migration::Forwarded,
     model::{Epoch, PlayerId, RoomUpdate, SeatGrant, SeatId, ServerEpoch, ServerId},
     room::{
         AdmissionError, JoinError, JoinedRoom, MigrationError, Responder, RoomError, Way,
         actor::WorkOutput,
         entry::token::SessionToken,
-        migration::Forwarded,
         player_message::PlayerMessage,
         saves::{Reason, Unsaved},
     },

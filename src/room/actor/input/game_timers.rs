@@ -21,7 +21,7 @@ impl RoomActor {
     /// Schedules the game's timers. Overdue timers fire before any input is handled, so that a player cannot make a
     /// move after the turn has timed out.
     pub(in crate::room::actor) fn start_game_timers(&mut self) {
-        self.timers.overdue = self.context.timers.count_due(Now::of(&self.shared.clock));
+        self.timers.overdue = self.context.timers.count_due(Now::of(&self.env.host.clock));
         self.plan_game_timer();
     }
 
@@ -37,12 +37,12 @@ impl RoomActor {
 
     /// Extends the game's timers by the time in which the room has paused.
     pub(in crate::room::actor) fn extend_game_timers(&mut self) {
-        let total_ms = self.shared.lease.paused_ms();
+        let total_ms = self.env.host.lease.paused_ms();
         let for_lease_ms = total_ms - std::mem::replace(&mut self.timers.paused_ms, total_ms);
         // One outage may have caused both.
         let pause_ms = for_lease_ms.max(crate::clock::millis(std::mem::take(&mut self.timers.pause)));
         if pause_ms > 0 && self.context.timer_renewal_period().is_some() {
-            self.context.timers.paused(pause_ms, Now::of(&self.shared.clock));
+            self.context.timers.paused(pause_ms, Now::of(&self.env.host.clock));
             self.copy_soon();
         }
     }

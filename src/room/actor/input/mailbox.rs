@@ -11,7 +11,7 @@ use tokio::sync::mpsc::{Receiver, error::TryRecvError};
 use super::command::RoomCommand;
 use crate::{
     calls::waker::log_dropped,
-    room::{core::RoomCore, shared::Shared},
+    room::{core::RoomCore, environment::Environment},
 };
 
 pub(crate) struct Mailbox(Arc<Mutex<Receiver<RoomCommand>>>);
@@ -54,7 +54,7 @@ impl Mailbox {
     }
 
     /// Closes the mailbox of a room that has ended here, and hands unhandled messages back for resending.
-    pub(crate) async fn return_messages(&self, shared: &Shared, core: &RoomCore) {
+    pub(crate) async fn return_messages(&self, env: &Environment, core: &RoomCore) {
         self.close();
         let mut late = Vec::new();
         // `recv` also waits for sends that are in progress.
@@ -66,7 +66,7 @@ impl Mailbox {
             }
         }
         if core.returns_messages() && !late.is_empty() {
-            shared.waker.send_again(&core.room_id, late);
+            env.calls.waker.send_again(&core.room_id, late);
         } else {
             log_dropped(&core.room_id, &late);
         }

@@ -7,13 +7,11 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use super::ticks::Ticks;
 use crate::{
     bounds::SNAPSHOT_INTERVAL,
-    room::{
-        actor::end::empty_room::EmptyRoom,
-        shared::{
-            snapshot_groups::{SnapshotGroup, SnapshotGroups},
-            tick_slots::{TickSlot, TickSlots},
-        },
+    host::{
+        snapshot_groups::{SnapshotGroup, SnapshotGroups},
+        tick_slots::{TickSlot, TickSlots},
     },
+    room::actor::end::empty_room::EmptyRoom,
     util::test_mode,
 };
 

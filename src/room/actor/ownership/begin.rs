@@ -18,19 +18,19 @@ use super::{
 use crate::{
     adapter::{RawSnapshot, SnapshotContent, retry_for},
     health::{HealthProblem, ProblemKind},
+    host::{
+        memory::Stage,
+        migration::{Fallback, OtherReleases},
+        restore_queue::{RestorePermit, bytes_for},
+        standby::copy_as_json,
+    },
     model::{RoomFailure, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS, SEATS_KEPT_MS},
     room::{
-        Fallback, RoomError,
+        RoomError,
         actor::{Countdown, Hook, Purpose, RoomActor, Stop, hooks::hook::BEGIN_LIMIT, is_loss},
         core::Ended,
-        migration::OtherReleases,
         saved_player::SavedPlayer,
-        shared::{
-            memory::Stage,
-            restore_queue::{RestorePermit, bytes_for},
-            standby::copy_as_json,
-        },
     },
     util::{crash_point::crash_point, key_order::KeyOrder, log_limit::log_limited, task::spawn},
 };
@@ -50,7 +50,7 @@ const FIRST_RETURN_WAIT: Duration = Duration::from_millis(SEATS_KEPT_MS);
 impl RoomActor {
     /// Starts the room. A slow start is a health problem, because players wait for it.
     pub(in crate::room::actor) async fn begin(&mut self, start: Start) -> Result<(), Ended> {
-        let health = self.shared.health.clone();
+        let health = self.env.host.health.clone();
         let core = self.handle.core_arc().clone();
         let problem = || {
             let (kind, message) = if core.awaits_release.load(Ordering::Relaxed) {
@@ -78,7 +78,7 @@ impl RoomActor {
         // A disposal waits for the restore, because the last hooks need the saved state.
         let is_new = cause.is_none();
         // So does a stop after a panic, which would otherwise park the room without its copy.
-        let has_copy = self.shared.restarts.is_admitted(&self.core().room_epoch());
+        let has_copy = self.env.restarts.is_admitted(&self.core().room_epoch());
         let interrupts = move |stop: &Stop| match stop {
             Stop::Dispose(_) => is_new,
             Stop::Park => !has_copy,
@@ -91,7 +91,7 @@ impl RoomActor {
         };
         made.map_err(|ended| self.end_without_state(ended))?;
         self.has_state = true;
-        self.in_memory = Some(self.shared.memory.count(Stage::Running));
+        self.in_memory = Some(self.env.host.memory.count(Stage::Running));
         let applied = self.apply_effects().await;
         if is_new && let Err(Ended::Disposed(reason)) = &applied {
             self.core().ended_in_create.get_or_init(|| reason.clone());
@@ -110,7 +110,7 @@ impl RoomActor {
             self.record.change(update);
         } else {
             if self.transfer.is_restoring {
-                self.shared.restore_queue.wait_for_batch(self.handle.core().until_awaited()).await;
+                self.env.host.restore_queue.wait_for_batch(self.handle.core().until_awaited()).await;
             }
             tokio::try_join!(self.mark_live(update), self.save_first())?;
             self.expect_first_use();
@@ -129,7 +129,7 @@ impl RoomActor {
         self.core().begun.cancel();
         self.begin_copy_trial();
         if self.context.is_after_panic {
-            let undone = self.shared.restarts.restarted(&self.core().room_id);
+            let undone = self.env.restarts.restarted(&self.core().room_id);
             for (player_id, message) in undone.messages {
                 let Some(player) = self.core().player(&player_id) else { continue };
                 if undone.after_version == self.context.saves.stored_version() {
@@ -139,9 +139,9 @@ impl RoomActor {
                 }
             }
         }
-        self.shared.tally.started();
+        self.env.tally.started();
         if self.core().player_count() == 0 {
-            self.empty.schedule_vacancy_check(Instant::now(), &self.shared.lease);
+            self.empty.schedule_vacancy_check(Instant::now(), &self.env.host.lease);
         }
         Ok(())
     }
@@ -187,13 +187,14 @@ impl RoomActor {
         }
         self.context.saves.restored(&snapshot);
         self.note_origin(&snapshot);
-        if self.shared.standby.get().is_some() && cause != Cause::Woken {
+        if self.env.host.standby.get().is_some() && cause != Cause::Woken {
             // Assume that a copy exists: a standby that was not queried, or did not respond, may still hold one.
             self.context.saves.copied();
         }
         let copy = self.find_copy(&snapshot, cause.may_use_copy()).await;
         let _permit = self.wait_for_turn(copy.as_ref().map_or(snapshot.content.bytes(), Bytes::len)).await?;
-        let admission = OptionFuture::from(cause.must_check_memory().then(|| self.shared.memory.admit_restore())).await;
+        let admission =
+            OptionFuture::from(cause.must_check_memory().then(|| self.env.host.memory.admit_restore())).await;
         let copy = copy.and_then(|copy| self.accept_copy(&copy));
         self.context.release.behind_copy = copy.is_some().then(|| Arc::clone(&snapshot.content.state));
         let (content, logins) = copy.unwrap_or((snapshot.content, logins));
@@ -208,7 +209,7 @@ impl RoomActor {
         if cause.may_have_lost_changes() {
             self.note_rollback();
         }
-        self.context.blame.history = self.shared.restarts.history(&self.core().room_id);
+        self.context.blame.history = self.env.restarts.history(&self.core().room_id);
         let restored = self.restore(&content.state, cause, failure.map(Box::new)).await;
         self.context.release.behind_copy = None;
         if self.context.release.must_store_copy && matches!(restored, Err(Ended::Failed(_) | Ended::Parked)) {
@@ -220,9 +221,9 @@ impl RoomActor {
     /// Returns the JSON of a state that is newer than the snapshot: the room's own after a panic, or else its standby's.
     async fn find_copy(&mut self, snapshot: &RawSnapshot, may_fetch: bool) -> Option<Bytes> {
         let room = self.core().room_epoch();
-        self.context.is_after_panic = self.shared.restarts.is_admitted(&room);
+        self.context.is_after_panic = self.env.restarts.is_admitted(&room);
         if self.context.is_after_panic {
-            let copy = self.shared.restarts.copy(&room.room_id, snapshot.version)?;
+            let copy = self.env.restarts.copy(&room.room_id, snapshot.version)?;
             self.transfer.retry = Some((snapshot.version, Instant::now()));
             return Some(copy_as_json(&copy));
         }
@@ -236,7 +237,7 @@ impl RoomActor {
             core.awaited.notify_one();
         }
         let load_time = self.script.as_ref().map_or_default(|script| script.of_type.load_time);
-        Ok(self.shared.restore_queue.turn(bytes + bytes_for(load_time), core.until_awaited()).await)
+        Ok(self.env.host.restore_queue.turn(bytes + bytes_for(load_time), core.until_awaited()).await)
     }
 
     /// Prepares to leave a room that does not fit into the memory to other servers. Returns `false` if that would lose
@@ -252,22 +253,22 @@ impl RoomActor {
     async fn restore(&mut self, state: &str, cause: Cause, failure: Option<Box<RoomFailure>>) -> Result<(), Ended> {
         let is_moved = cause == Cause::Moved;
         let began = Instant::now().into_std();
-        let fallback = Fallback::new(is_moved.then(|| began + self.shared.give_back_within));
+        let fallback = Fallback::new(is_moved.then(|| began + self.env.host.give_back_within));
         let is_attempt = failure.is_some();
         // A copy would not follow the room: the standby has deleted it.
         let may_leave = self.script.is_some()
             && !is_moved
             && !self.is_from_copy()
-            && !self.shared.left_to_others.contains(&self.core().room_id, began);
+            && !self.env.host.left_to_others.contains(&self.core().room_id, began);
         let _watcher = may_leave.then(|| {
             let room_type = self.core().saved_type.clone();
-            let others = OtherReleases { own: self.shared.game_release, room_type, failure };
-            AbortOnDropHandle::new(spawn(Arc::clone(&fallback).watch(Arc::clone(&self.shared.adapter), others)))
+            let others = OtherReleases { own: self.env.host.game_release, room_type, failure };
+            AbortOnDropHandle::new(spawn(Arc::clone(&fallback).watch(Arc::clone(&self.env.host.adapter), others)))
         });
         let restored = Arc::clone(&fallback).scope(self.restore_or_pass_on(state)).await;
         // After a failure that the registry does not count, this server may claim the room again at once.
         if restored.is_err() && is_attempt && fallback.has_other_release() {
-            self.shared.left_to_others.insert(self.core().room_id.clone(), Instant::now().into_std());
+            self.env.host.left_to_others.insert(self.core().room_id.clone(), Instant::now().into_std());
         }
         restored
     }
@@ -297,7 +298,7 @@ impl RoomActor {
     }
 
     async fn load(&mut self) -> Result<(RawSnapshot, SavedLogins), Ended> {
-        let adapter = Arc::clone(&self.shared.adapter);
+        let adapter = Arc::clone(&self.env.host.adapter);
         let room_id = self.core().room_id.clone();
         match retry_for(BEGIN_LIMIT, || adapter.load_raw(&room_id)).await {
             Ok(Some(snapshot)) => Ok(snapshot),
@@ -318,7 +319,7 @@ impl RoomActor {
         for SavedPlayer { id, seat_id, data, counts } in players {
             let player = core.new_player(id, seat_id, data);
             player.set_login(logins.on_seat(seat_id));
-            player.set_counts(self.shared.restarts.counts(&core.room_epoch(), seat_id).or(counts).unwrap_or_default());
+            player.set_counts(self.env.restarts.counts(&core.room_epoch(), seat_id).or(counts).unwrap_or_default());
             player.await_return();
             core.insert(player);
         }
@@ -335,7 +336,7 @@ impl RoomActor {
         }
         self.absent.awaits_first_return = has_failed;
         self.confirm_restored_seats_soon();
-        self.empty.keep_during(Countdown::start(wait, &self.shared.lease));
+        self.empty.keep_during(Countdown::start(wait, &self.env.host.lease));
     }
 
     /// Call when a player joins or returns. After a failed restore, the time of the others begins only then.
@@ -348,14 +349,14 @@ impl RoomActor {
 
     /// Allows time to reconnect even if the room has no grace period, since the server caused the disconnect.
     fn grace_of_at_least(&self, least: Duration) -> Countdown {
-        Countdown::start(self.core().config.reconnect_grace.max(least), &self.shared.lease)
+        Countdown::start(self.core().config.reconnect_grace.max(least), &self.env.host.lease)
     }
 
     /// If `waits` is set, keeps the empty room alive until its first player joins. A private room waits only for
     /// `RESTORED_WAIT`, because no join by room type will ever fill it.
     fn keep_while_empty(&mut self, waits: bool) {
         if waits && self.core().is_private {
-            self.empty.keep_during(Countdown::start(RESTORED_WAIT, &self.shared.lease));
+            self.empty.keep_during(Countdown::start(RESTORED_WAIT, &self.env.host.lease));
         } else if waits {
             self.empty.keep_for_first_player();
         }
@@ -375,7 +376,7 @@ impl RoomActor {
     }
 
     fn mark_live(&self, update: RoomUpdate) -> impl Future<Output = Result<(), Ended>> + use<> {
-        let adapter = Arc::clone(&self.shared.adapter);
+        let adapter = Arc::clone(&self.env.host.adapter);
         let room = self.core().room_epoch();
         let mut stop = self.receivers.stop.clone();
         async move {

@@ -35,7 +35,7 @@ impl RoomActor {
         if let Some(stop @ Stop::Abandon(_)) = &*self.receivers.stop.borrow() {
             return Err(stop.clone().into());
         }
-        Ok(self.shared.lease.may_act())
+        Ok(self.env.host.lease.may_act())
     }
 
     async fn wait_for_renewal(&mut self) -> Result<(), Ended> {
@@ -43,7 +43,7 @@ impl RoomActor {
         while !self.may_act()? {
             let counts = move |stop: &Stop| matches!(stop, Stop::Abandon(_)) || (*stop == Stop::Park && !is_noted);
             let stop = tokio::select! {
-                () = self.shared.lease.renewed() => continue,
+                () = self.env.host.lease.renewed() => continue,
                 stop = wait_for(&mut self.receivers.stop, counts) => stop,
             };
             if stop != Stop::Park {

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use crate::{
     adapter::{AdapterError, Consistency, retry, retry_for},
     clock::millis,
+    host::migration::Forwarded,
     model::{RoomOffer, ServerId},
     protocol::PlayerInput,
     registry::Rejection,
@@ -14,8 +15,7 @@ use crate::{
         PlayerMessage,
         actor::RoomActor,
         core::{Ended, RoomCore},
-        migration::Forwarded,
-        shared::Shared,
+        environment::Environment,
     },
     util::log_limit::log_limited,
 };
@@ -50,34 +50,34 @@ impl RoomActor {
 /// Hands off a room that could not be restored here: offers it back to its former owner, or else parks it. Returns
 /// `Failed` if the room was never saved, or in `dev` mode.
 pub(crate) async fn leave_to_others(
-    shared: &Shared,
+    env: &Environment,
     core: &RoomCore,
     former_owner: Option<FormerOwner>,
     reason: String,
 ) -> Ended {
-    if let Some(dev) = shared.dev.get() {
+    if let Some(dev) = env.host.dev.get() {
         dev.note_dropped(core.room_epoch(), &reason);
         return Ended::Failed(reason);
     }
     match former_owner {
-        Some(former_owner) => give_back(shared, core, &former_owner, &reason).await,
-        None => park_failed(shared, core, reason, false).await,
+        Some(former_owner) => give_back(env, core, &former_owner, &reason).await,
+        None => park_failed(env, core, reason, false).await,
     }
 }
 
 /// Offers the room back to its former owner, and parks the room if the offer is not taken.
-async fn give_back(shared: &Shared, core: &RoomCore, former_owner: &FormerOwner, reason: &str) -> Ended {
+async fn give_back(env: &Environment, core: &RoomCore, former_owner: &FormerOwner, reason: &str) -> Ended {
     log_limited!(warn, room = %core.room_id, from = %former_owner.from, reason, "cannot restore a moved room: offering it back");
     let room = core.room_epoch();
     let target = former_owner.from.clone();
     let version = former_owner.version;
     let offer = RoomOffer { room, target, version, ttl_ms: millis(OFFER) };
     let deadline = Instant::now() + OFFER;
-    let offered = retry_for(OFFER, || shared.adapter.offer_room(offer.clone())).await;
-    if offered.is_ok() && went_back(shared, core, deadline).await {
+    let offered = retry_for(OFFER, || env.host.adapter.offer_room(offer.clone())).await;
+    if offered.is_ok() && went_back(env, core, deadline).await {
         return Ended::Lost("it went back to the server that it came from".to_owned());
     }
-    match park_failed(shared, core, reason.to_owned(), false).await {
+    match park_failed(env, core, reason.to_owned(), false).await {
         Ended::Failed(_) => Ended::Lost("this server no longer owns it".to_owned()),
         ended => ended,
     }
@@ -85,8 +85,8 @@ async fn give_back(shared: &Shared, core: &RoomCore, former_owner: &FormerOwner,
 
 /// Parks a failed room and records the reason. If `is_final`, the pause before its next try is long. Retries until
 /// the registry answers.
-pub(crate) async fn park_failed(shared: &Shared, core: &RoomCore, reason: String, is_final: bool) -> Ended {
-    let adapter = &shared.adapter;
+pub(crate) async fn park_failed(env: &Environment, core: &RoomCore, reason: String, is_final: bool) -> Ended {
+    let adapter = &env.host.adapter;
     let room = core.room_epoch();
     let park =
         || if is_final { adapter.give_up_room(&room, &reason) } else { adapter.park_failed_room(&room, &reason) };
@@ -103,10 +103,10 @@ pub(crate) async fn park_failed(shared: &Shared, core: &RoomCore, reason: String
 }
 
 /// Waits until another server owns the room. Returns `false` if the offer ends first.
-async fn went_back(shared: &Shared, core: &RoomCore, deadline: Instant) -> bool {
+async fn went_back(env: &Environment, core: &RoomCore, deadline: Instant) -> bool {
     loop {
         let record_changed = core.record_changed.notified();
-        match shared.adapter.room(&core.room_id, Consistency::Linearizable).await {
+        match env.host.adapter.room(&core.room_id, Consistency::Linearizable).await {
             Ok(Some(record)) if record.epoch == core.epoch() => {
                 if record.migration.is_none() || deadline <= Instant::now() {
                     return false;

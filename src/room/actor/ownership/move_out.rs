@@ -17,6 +17,7 @@ use crate::{
     bounds::HOLD_MS_MAX,
     calls::reserved::FORWARDED,
     clock::millis,
+    host::migration::{Forwarded, FrozenRoom, NextStep, RoomToMove, spread},
     model::{MigrationStage, RoomClaim, RoomEpoch, RoomOffer, RoomRegistration, RoomUpdate, SeatConfirmation},
     registry::Rejection,
     room::{
@@ -24,9 +25,8 @@ use crate::{
         actor::{Activity, Leaver, Purpose, RoomActor, RoomCommand, input::command::MoveOrder, is_loss},
         core::{Ended, RoomCore},
         entry::token::SessionToken,
-        migration::{Forwarded, FrozenRoom, NextStep, RoomToMove, spread},
+        environment::Environment,
         output::packets::redirect_message,
-        shared::Shared,
     },
     util::{crash_point::crash_point, log_limit::log_limited},
 };
@@ -167,7 +167,7 @@ impl RoomActor {
         }
         self.gate.open();
         // Flush pending seat releases now: only the room's owner can release seats, and ownership is about to change.
-        self.shared.seat_releases.flush().await;
+        self.env.host.seat_releases.flush().await;
         Ok(())
     }
 
@@ -192,7 +192,7 @@ impl RoomActor {
         let offer = RoomOffer { room: room.clone(), target: order.target.clone(), version, ttl_ms };
         let mut in_doubt = false;
         while Instant::now() < order.deadline {
-            match self.shared.adapter.offer_room(offer.clone()).await {
+            match self.env.host.adapter.offer_room(offer.clone()).await {
                 Err(error @ AdapterError::Rejected(_)) if !in_doubt => return Err(MigrationError::Refused(error)),
                 Err(AdapterError::Timeout(_)) => in_doubt = true,
                 Err(error) if error.is_temporary() => tokio::time::sleep(POLL_INTERVAL).await,
@@ -215,7 +215,7 @@ impl RoomActor {
             let record_changed = core.record_changed.notified();
             let late = order.deadline <= Instant::now();
             let frozen_room = FrozenRoom { own: &order.server.server_id, offered, version, late };
-            let read = self.shared.adapter.room(&core.room_id, Consistency::Linearizable).await;
+            let read = self.env.host.adapter.room(&core.room_id, Consistency::Linearizable).await;
             if let Ok(Some(record)) = &read {
                 order.observe(offered, record);
             }
@@ -241,7 +241,7 @@ impl RoomActor {
                 Err(error) => tracing::debug!(room = %core.room_id, %error, "not known yet where the room continues"),
             }
             tokio::select! {
-                moved = timeout(POLL_INTERVAL, moved_by_events(&self.shared, &core, &frozen_room, record_changed)) => {
+                moved = timeout(POLL_INTERVAL, moved_by_events(&self.env, &core, &frozen_room, record_changed)) => {
                     if let Ok(Some(owner)) = moved {
                         return Ok(owner);
                     }
@@ -263,14 +263,14 @@ impl RoomActor {
         late: bool,
     ) -> Result<Option<RoomRegistration>, MigrationError> {
         let claim = RoomClaim { claimant: order.server.clone(), room: room.clone() };
-        match self.shared.adapter.claim_room(claim).await {
+        match self.env.host.adapter.claim_room(claim).await {
             Ok(kept) if kept.snapshot_version == Some(version) => Ok(Some(kept)),
             // This server owns the room, but must restore it from the other server's newer snapshot.
             Ok(_) => Err(self.lost("another server has saved a newer state of the room".to_owned())),
             Err(error) if error.is_temporary() => Ok(None),
             Err(AdapterError::Rejected(Rejection::RoomOwned(_))) => Ok(None),
             Err(AdapterError::Rejected(Rejection::ServerDraining(_) | Rejection::ServerFull(_)))
-                if !late && may_be_claimed(&self.shared, self.core()).await =>
+                if !late && may_be_claimed(&self.env, self.core()).await =>
             {
                 Ok(None)
             }
@@ -301,7 +301,7 @@ impl RoomActor {
     }
 
     async fn confirm_seat(&mut self, confirmation: SeatConfirmation) -> AdapterResult<()> {
-        let adapter = &*self.shared.adapter;
+        let adapter = &*self.env.host.adapter;
         match retry_for(4 * POLL_INTERVAL, || adapter.confirm_seat(confirmation.clone())).await {
             // The registry did not answer. Keep the player; the seat is checked on its next use.
             Err(error) if error.is_temporary() => Ok(()),
@@ -361,24 +361,24 @@ impl RoomActor {
         player_id: Option<&crate::model::PlayerId>,
     ) {
         let room_id = &self.core().room_id;
-        if let Err(error) = self.shared.adapter.send_to_room(room_id, message_type, data, player_id).await {
+        if let Err(error) = self.env.host.adapter.send_to_room(room_id, message_type, data, player_id).await {
             log_limited!(warn, room = %room_id, %error, "a message could not be forwarded to its room");
         }
     }
 }
 
 /// Whether another server may still claim a room that the target has parked. None does when a whole cluster stops.
-async fn may_be_claimed(shared: &Shared, core: &RoomCore) -> bool {
-    let Ok(servers) = shared.adapter.servers(Consistency::Local).await else { return true };
+async fn may_be_claimed(env: &Environment, core: &RoomCore) -> bool {
+    let Ok(servers) = env.host.adapter.servers(Consistency::Local).await else { return true };
     let room = RoomToMove::new(core.saved_type.clone());
-    spread(&[room], &servers, &shared.server_id).iter().any(Option::is_some)
+    spread(&[room], &servers, &env.host.server_id).iter().any(Option::is_some)
 }
 
 /// Detects a completed migration without querying the leader, by reading the local record after each registry event.
 /// Returns the record once the room is live elsewhere. Returns `None` on any other outcome, which the caller must
 /// confirm with a linearizable read.
 async fn moved_by_events<'a>(
-    shared: &Shared,
+    env: &Environment,
     core: &'a RoomCore,
     frozen_room: &FrozenRoom<'_>,
     mut record_changed: Notified<'a>,
@@ -386,7 +386,7 @@ async fn moved_by_events<'a>(
     loop {
         record_changed.await;
         record_changed = core.record_changed.notified();
-        let record = shared.adapter.room(&core.room_id, Consistency::Local).await.ok()??;
+        let record = env.host.adapter.room(&core.room_id, Consistency::Local).await.ok()??;
         match frozen_room.next_step(Some(&record)) {
             NextStep::Wait => {}
             NextStep::Moved if record.epoch > frozen_room.offered.epoch => return Some(record),

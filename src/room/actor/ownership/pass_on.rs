@@ -17,12 +17,12 @@ use tokio::{
 
 use crate::{
     adapter::Freshness,
+    host::departures::RESTART_MAX,
     model::{ServerEpoch, ServerId, ServerRegistration},
     room::{
         NewerState,
         actor::{MoveOrder, RoomActor, Stop},
         core::Ended,
-        shared::departures::RESTART_MAX,
     },
     util::log_limit::log_limited,
 };
@@ -41,7 +41,7 @@ impl RoomActor {
         let began = Instant::now();
         while !matches!(*self.receivers.stop.borrow(), Some(Stop::Dispose(_))) {
             // A server's rooms can be claimed just before its departure is announced, so always look twice.
-            let expects_server = self.shared.departures.expects_return() || began.elapsed() < PAUSE;
+            let expects_server = self.env.host.departures.expects_return() || began.elapsed() < PAUSE;
             let has_newer_server = self.offer_to_newer_servers(state).await?;
             if !may_wait || !(expects_server || has_newer_server) || began.elapsed() >= RESTART_MAX {
                 return Ok(());
@@ -59,14 +59,14 @@ impl RoomActor {
 
     /// Ends the room here if a newer server takes it. Otherwise returns whether such a server may be online.
     async fn offer_to_newer_servers(&mut self, state: &NewerState) -> Result<bool, Ended> {
-        let shared = Arc::clone(&self.shared);
+        let env = Arc::clone(&self.env);
         let freshness = if state.needs_newer_code { Freshness::Current } else { Freshness::Cached };
-        let own = shared.registration.borrow().clone();
+        let own = env.host.registration.borrow().clone();
         let Some(own) = own else { return Ok(true) };
-        let Ok(servers) = shared.adapter.server_list(freshness).await else { return Ok(true) };
+        let Ok(servers) = env.host.adapter.server_list(freshness).await else { return Ok(true) };
         let is_newer = |server: &&ServerRegistration| {
             server.room_types.contains_key(&self.core().saved_type)
-                && knows_fields(server.metadata.release(), shared.game_release, state.release)
+                && knows_fields(server.metadata.release(), env.host.game_release, state.release)
         };
         let newer: Vec<&ServerRegistration> = servers.iter().filter(is_newer).collect();
         let former_owner = self.transfer.former_owner.as_ref().map(|former_owner| &former_owner.from);

@@ -81,12 +81,12 @@ impl RoomActor {
         if way == Way::Watch {
             let watching = self.core().applicants.lock().values().filter(|other| **other == way).count();
             if watching >= self.core().config.spectators as usize
-                || self.shared.admissions.available_permits() <= ADMISSIONS_MAX / 2
+                || self.env.host.admissions.available_permits() <= ADMISSIONS_MAX / 2
             {
                 return None;
             }
         }
-        Arc::clone(&self.shared.admissions).try_acquire_owned().ok()
+        Arc::clone(&self.env.host.admissions).try_acquire_owned().ok()
     }
 
     fn create_check(&self, join: &PlayerJoin, way: Way) -> Result<Option<AdmissionCheck>, AdmissionError> {
@@ -145,9 +145,9 @@ impl RoomActor {
 
     fn count_admission(&self, outcome: &'static str) {
         match outcome {
-            "failed" => self.shared.failed_admissions.note_failure(self.handle.room_type()),
+            "failed" => self.env.host.failed_admissions.note_failure(self.handle.room_type()),
             "cancelled" => {}
-            _ => self.shared.failed_admissions.note_verdict(self.handle.room_type()),
+            _ => self.env.host.failed_admissions.note_verdict(self.handle.room_type()),
         }
         let room_type = self.handle.room_type().to_string();
         metrics::counter!("roomraft_admissions_total", "room_type" => room_type, "outcome" => outcome).increment(1);

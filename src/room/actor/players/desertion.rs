@@ -38,7 +38,7 @@ impl RoomActor {
 
     pub(in crate::room::actor) async fn mark_deserted(&mut self) {
         self.absent.desertion = Desertion::Marked;
-        let adapter = std::sync::Arc::clone(&self.shared.adapter);
+        let adapter = std::sync::Arc::clone(&self.env.host.adapter);
         if adapter.has_new_seat_rules().await {
             self.absent.away.keys().for_each(|seat_id| self.release(*seat_id, KEPT_MS));
         }

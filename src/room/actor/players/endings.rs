@@ -83,15 +83,15 @@ impl RoomActor {
 
     /// The seats whose join a rollback has undone, and whose players have not returned since.
     async fn undone_seats(&mut self) -> Vec<Seat> {
-        let shared = Arc::clone(&self.shared);
+        let env = Arc::clone(&self.env);
         let core = Arc::clone(self.handle.core_arc());
         if !self.has_rolled_back() {
             return Vec::new();
         }
         // Those who have left, or were kicked, must not count.
         self.free_kicked_seats();
-        shared.seat_releases.flush().await;
-        let mut seats = shared.adapter.seats(&core.room_id, Consistency::Linearizable).await.unwrap_or_default();
+        env.host.seat_releases.flush().await;
+        let mut seats = env.host.adapter.seats(&core.room_id, Consistency::Linearizable).await.unwrap_or_default();
         seats.retain(|seat| {
             seat.state != SeatState::Held
                 && core.player(&seat.player_id).is_none()
@@ -127,7 +127,7 @@ impl RoomActor {
         for seat_id in seats {
             self.free(seat_id);
         }
-        endings.keep(&self.shared, self.core());
+        endings.keep(&self.env, self.core());
     }
 
     /// Takes the ending of a player who is about to be kicked, and sends it the views that it lacks.
@@ -161,7 +161,7 @@ impl RoomActor {
     /// Lets kicked players find their endings although the room leaves this server before they are stored.
     pub(in crate::room::actor) async fn mark_pending_endings(&mut self) {
         if !self.core().pending_endings.is_empty() {
-            let (adapter, room_id) = (Arc::clone(&self.shared.adapter), self.core().room_id.clone());
+            let (adapter, room_id) = (Arc::clone(&self.env.host.adapter), self.core().room_id.clone());
             endings::mark(&*adapter, &room_id).await;
         }
     }
@@ -195,7 +195,7 @@ impl RoomActor {
             return Some(SessionToken::parse(&text)?.1.hash());
         }
         if stored.is_none() {
-            let (adapter, room_id) = (Arc::clone(&self.shared.adapter), self.core().room_id.clone());
+            let (adapter, room_id) = (Arc::clone(&self.env.host.adapter), self.core().room_id.clone());
             let seats = adapter.seats(&room_id, Consistency::Local).await.unwrap_or_default();
             *stored = Some(seats.into_iter().filter_map(|seat| Some((seat.seat_id, seat.token?))).collect());
         }

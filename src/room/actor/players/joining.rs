@@ -64,20 +64,20 @@ impl RoomActor {
         }
         let was_here = present.is_some();
         let confirmation = SeatConfirmation { room: self.core().room_epoch(), seat_id, token: entry.token.hash() };
-        let shared = std::sync::Arc::clone(&self.shared);
+        let env = std::sync::Arc::clone(&self.env);
         self.work.push(Box::pin(async move {
             if replaces {
                 // The join may have reserved a second seat, which must be free before the response.
-                shared.seat_releases.flush().await;
+                env.host.seat_releases.flush().await;
             }
             // A request to free this seat may still be queued. Cancel the request, or it could free the seat after the
             // reconnect has confirmed the seat.
-            let answer = if !shared.seat_releases.cancel(seat_id).await {
+            let answer = if !env.host.seat_releases.cancel(seat_id).await {
                 Err(AdapterError::Rejected(Rejection::SeatUnknown(confirmation.room.room_id)))
             } else if replaces {
-                shared.adapter.replace_token(confirmation).await
+                env.host.adapter.replace_token(confirmation).await
             } else {
-                shared.adapter.confirm_seat(confirmation).await
+                env.host.adapter.confirm_seat(confirmation).await
             };
             Done::Returned(Box::new(Returned { entry, was_here, replaces, answer }))
         }));
@@ -141,7 +141,7 @@ impl RoomActor {
             older.send(left_message(&self.core().room_id, REPLACED, false));
             player.unseat(&older);
         }
-        self.shared.sessions.enter_room(player.id(), self.handle.clone());
+        self.env.sessions.enter_room(player.id(), self.handle.clone());
         let Some(outcome) = self.run_hook(Hook::Reconnected(&player)).await else { return };
         if is_new {
             self.watch_connection(&player, entry.connection.clone());
@@ -174,7 +174,7 @@ impl RoomActor {
         };
         // A Redis shard can be down while heartbeats succeed.
         if let Some(grace) = self.absent.away.get_mut(&entry.seat_id).filter(|_| error.is_temporary()) {
-            grace.restart(&self.shared.lease);
+            grace.restart(&self.env.host.lease);
         }
         let _ = entry.reply.send(Err(refused));
     }
@@ -194,7 +194,7 @@ impl RoomActor {
         // Its kept messages must follow the response.
         self.gate.close();
         player.connect(entry.connection.clone(), entry.token.text(&core.room_id));
-        self.shared.sessions.enter_room(player.id(), self.handle.clone());
+        self.env.sessions.enter_room(player.id(), self.handle.clone());
         player
     }
 
@@ -245,7 +245,7 @@ impl RoomActor {
     /// Refuses a player, because `on_join` returned an error.
     async fn refuse(&mut self, player: &Player, error: RoomError, entry: SeatEntry) {
         self.core().remove(player.id());
-        self.shared.sessions.remove(player.id(), self.core());
+        self.env.sessions.remove(player.id(), self.core());
         self.core().outbox.discard(entry.connection.id());
         self.free(entry.seat_id);
         let refusal = match &error {

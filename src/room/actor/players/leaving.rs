@@ -19,12 +19,12 @@ impl RoomActor {
         let Some(player) = self.core().player(player_id).filter(|player| player.is_on(connection)) else { return };
         let cause = player.connection().and_then(|closed| closed.close_cause()).unwrap_or(DisconnectCause::Unknown);
         player.disconnect(cause);
-        self.shared.disconnect_log.write(&player, cause);
+        self.env.disconnect_log.write(&player, cause);
         let grace = self.core().config.reconnect_grace;
         if grace.is_zero() {
             return self.remove(player_id, "disconnected").await;
         }
-        self.absent.away.insert(player.seat_id(), Countdown::start(grace, &self.shared.lease));
+        self.absent.away.insert(player.seat_id(), Countdown::start(grace, &self.env.host.lease));
         self.call_hook(Hook::Disconnected(&player)).await;
     }
 
@@ -32,12 +32,12 @@ impl RoomActor {
     pub(in crate::room::actor) async fn remove_expired(&mut self) {
         let periods = self.absent.grace_periods();
         let late: Vec<_> =
-            periods.filter_map(|(seat, grace)| grace.is_over(&self.shared.lease).then_some(*seat)).collect();
+            periods.filter_map(|(seat, grace)| grace.is_over(&self.env.host.lease).then_some(*seat)).collect();
         for seat_id in late {
             self.absent.away.remove(&seat_id);
             if let Some(player) = self.core().player_on_seat(seat_id) {
                 if let Some(cause @ DisconnectCause::RoomRestored) = player.disconnect_cause() {
-                    self.shared.disconnect_log.write(&player, cause);
+                    self.env.disconnect_log.write(&player, cause);
                 }
                 self.remove(player.id(), "did not come back in time").await;
             }
@@ -80,7 +80,7 @@ impl RoomActor {
     pub(super) async fn unseat(&mut self, player_id: &PlayerId) -> Option<Player> {
         self.is_still_owner().await.then_some(())?;
         let player = self.core().remove(player_id)?;
-        self.shared.sessions.remove(player_id, self.core());
+        self.env.sessions.remove(player_id, self.core());
         self.absent.away.remove(&player.seat_id());
         Some(player)
     }
@@ -88,10 +88,10 @@ impl RoomActor {
     /// Frees a seat. The room may end if no occupied seats remain.
     pub(super) fn free(&mut self, seat_id: SeatId) {
         self.release(seat_id, 0);
-        self.empty.schedule_vacancy_check(Instant::now(), &self.shared.lease);
+        self.empty.schedule_vacancy_check(Instant::now(), &self.env.host.lease);
     }
 
     pub(in crate::room::actor) fn release(&self, seat_id: SeatId, away_ms: u64) {
-        self.shared.seat_releases.release(self.core().room_id.clone(), seat_id, away_ms);
+        self.env.host.seat_releases.release(self.core().room_id.clone(), seat_id, away_ms);
     }
 }

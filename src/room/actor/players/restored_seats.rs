@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, retry},
     model::SeatConfirmation,
-    room::{Player, actor::RoomActor, core::RoomCore, shared::Shared},
+    room::{Player, actor::RoomActor, core::RoomCore, environment::Environment},
     util::task::{join_all, spawn},
 };
 
@@ -23,13 +23,13 @@ impl RoomActor {
         if self.absent.away.is_empty() {
             return;
         }
-        let shared = Arc::clone(&self.shared);
+        let env = Arc::clone(&self.env);
         let core = Arc::clone(self.handle.core_arc());
         spawn(async move {
             sleep(DELAY).await;
             let attempts = retry(|| async {
-                let permit = shared.registry_permits.restored_seats().await;
-                shared.with_permit(permit, &core.room_id, pin!(confirm_restored_seats(&shared, &core))).await
+                let permit = env.host.registry_permits.restored_seats().await;
+                env.host.with_permit(permit, &core.room_id, pin!(confirm_restored_seats(&env, &core))).await
             });
             core.gone.run_until_cancelled(attempts).await;
         });
@@ -37,18 +37,18 @@ impl RoomActor {
 }
 
 /// Confirms the seats of the players who have not returned yet. Skips seats that the registry refuses.
-pub(in crate::room::actor) async fn confirm_restored_seats(shared: &Shared, core: &RoomCore) -> AdapterResult<()> {
+pub(in crate::room::actor) async fn confirm_restored_seats(env: &Environment, core: &RoomCore) -> AdapterResult<()> {
     let is_awaited = |player: Player| !player.connected();
     if !core.players().into_iter().any(is_awaited) {
         return Ok(());
     }
     // After a panic, the last run's deadlines may still be queued.
-    shared.seat_releases.flush().await;
-    let mut seats = shared.adapter.seats(&core.room_id, Consistency::Local).await?;
+    env.host.seat_releases.flush().await;
+    let mut seats = env.host.adapter.seats(&core.room_id, Consistency::Local).await?;
     seats.retain(|seat| core.player_on_seat(seat.seat_id).is_some_and(is_awaited));
     let calls = seats.into_iter().filter_map(|seat| {
         let confirmation = SeatConfirmation { room: core.room_epoch(), seat_id: seat.seat_id, token: seat.token? };
-        Some(shared.adapter.confirm_seat(confirmation))
+        Some(env.host.adapter.confirm_seat(confirmation))
     });
     join_all(calls).await.into_iter().filter_map(Result::err).find(AdapterError::is_temporary).map_or(Ok(()), Err)
 }

@@ -54,7 +54,7 @@ impl RoomActor {
             self.release(entry.seat_id, 0);
         }
         let seat_id = player.seat_id();
-        let adapter = Arc::clone(&self.shared.adapter);
+        let adapter = Arc::clone(&self.env.host.adapter);
         let reason = if entry.connection.arrival().left.contains(&seat_id) {
             "left"
         } else if adapter.has_new_seat_rules().await {
@@ -84,6 +84,6 @@ impl RoomActor {
             rollback: None,
             left: left_message(player.room_id(), REPLACED, false),
         });
-        endings.keep(&self.shared, self.core());
+        endings.keep(&self.env, self.core());
     }
 }

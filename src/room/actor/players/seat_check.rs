@@ -17,7 +17,7 @@ use crate::{
             PlayerJoin, RoomActor,
             input::command::{Done, SeatCheck},
         },
-        shared::Shared,
+        environment::Environment,
     },
 };
 
@@ -32,11 +32,11 @@ impl RoomActor {
     /// The room keeps running during the check.
     pub(super) fn begin_seat_check(&self, join: PlayerJoin, way: Way, admission: Value) {
         self.core().applicants.lock().insert(join.entry.seat_id, way);
-        let shared = Arc::clone(&self.shared);
+        let env = Arc::clone(&self.env);
         let room_id = self.core().room_id.clone();
         let epoch = self.core().epoch();
         self.work.push(Box::pin(async move {
-            let seated = timeout(READ_LIMIT, seated_players(&shared, &room_id, &join.player_id)).await.ok().flatten();
+            let seated = timeout(READ_LIMIT, seated_players(&env, &room_id, &join.player_id)).await.ok().flatten();
             Done::SeatsChecked(Box::new(SeatCheck { join, way, admission, epoch, seated }))
         }));
     }
@@ -87,9 +87,9 @@ impl RoomActor {
     }
 }
 
-async fn seated_players(shared: &Shared, room_id: &RoomId, newcomer: &PlayerId) -> Option<BTreeSet<PlayerId>> {
+async fn seated_players(env: &Environment, room_id: &RoomId, newcomer: &PlayerId) -> Option<BTreeSet<PlayerId>> {
     let read = retry(|| async {
-        let seated = shared.adapter.players(room_id).await?;
+        let seated = env.host.adapter.players(room_id).await?;
         // A local read may be out of date, and then proves nothing about the others.
         let is_current = seated.contains(newcomer);
         is_current.then_some(seated).ok_or_else(|| AdapterError::Unavailable("a seat is not listed yet".to_owned()))

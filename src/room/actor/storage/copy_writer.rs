@@ -8,7 +8,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::{
-    room::{RoomError, shared::json_fallback::JsonFallback},
+    host::json_fallback::JsonFallback,
+    room::RoomError,
     util::words::{Writer, is_quoting, json_bytes_min},
 };
 

@@ -17,20 +17,18 @@ use super::{
 };
 use crate::{
     adapter::{RawSnapshot, SnapshotContent},
+    host::standby::{CopiedPlayer, NewCopy, SnapshotId, Standby, copy_as_json, read_copy},
     model::SavedLogins,
     platform::process::thread_cpu_time,
     registry::limits::SNAPSHOT_BYTES_MAX,
     room::{
-        HostedRoom, NewCopy, RoomContext, SaveConfig, SnapshotId, Standby,
+        HostedRoom, RoomContext, SaveConfig,
         actor::{
             RoomActor,
             hooks::guard::{HookOf, guard_call},
         },
         core::{Ended, RoomCore},
-        shared::{
-            Shared,
-            standby::{CopiedPlayer, copy_as_json, read_copy},
-        },
+        environment::Environment,
     },
     util::{log_limit::log_limited, words},
 };
@@ -57,16 +55,20 @@ pub(in crate::room::actor) struct Copying {
 }
 
 impl Copying {
-    pub(in crate::room::actor) fn new(shared: &Shared, core: &Arc<RoomCore>, config: SaveConfig) -> Option<Box<Self>> {
+    pub(in crate::room::actor) fn new(
+        env: &Environment,
+        core: &Arc<RoomCore>,
+        config: SaveConfig,
+    ) -> Option<Box<Self>> {
         Some(Box::new(Self {
-            standby: shared.standby.get().cloned(),
+            standby: env.host.standby.get().cloned(),
             core: Arc::clone(core),
             period: config.copy_period()?,
             changed_at: None,
             not_before: Instant::now(),
             pace: CopyPace::default(),
             writer: CopyWriter::default(),
-            snapshot_cost: shared.adapter.outlives_process().then_some(Duration::ZERO),
+            snapshot_cost: env.host.adapter.outlives_process().then_some(Duration::ZERO),
             is_on_trial: false,
             failures: CopyFailures::default(),
         }))
@@ -156,7 +158,7 @@ impl RoomActor {
         let Some(cost) = self.copying.as_ref().and_then(|copying| copying.snapshot_cost) else { return };
         self.timers.save_early(|within, now| {
             let bytes = self.handle.core().stats.lock().state_bytes.unwrap_or(0);
-            self.shared.early_saves.plan(bytes, cost, within, now)
+            self.env.host.early_saves.plan(bytes, cost, within, now)
         });
     }
 

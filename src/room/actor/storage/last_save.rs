@@ -31,15 +31,15 @@ impl RoomActor {
             None => {}
         }
         // The room may have arrived from the stopping node a moment ago.
-        let shared = &*self.shared;
+        let env = &*self.env;
         let core = self.handle.core();
-        over.run_until_cancelled(retry(|| confirm_restored_seats(shared, core))).await;
+        over.run_until_cancelled(retry(|| confirm_restored_seats(env, core))).await;
         drop(saved);
         if let Some(stop) = over.run_until_cancelled(wait_for_stop(&mut self.receivers.stop)).await {
             // Leave the mailbox unhandled, since no further change could be saved.
             self.ending.set(stop.into());
         } else {
-            self.shared.lost_rooms.forget_last_state(&self.core().room_id);
+            self.env.host.lost_rooms.forget_last_state(&self.core().room_id);
             self.timers.resume_after_pause();
         }
     }

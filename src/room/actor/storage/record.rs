@@ -11,7 +11,7 @@ use crate::{
     room::{
         actor::{Done, RoomActor, input::command::Vacancy, is_loss},
         core::{Ended, RoomCore},
-        shared::Shared,
+        environment::Environment,
     },
     util::{log_limit::log_limited, task::spawn_attached},
 };
@@ -48,10 +48,10 @@ impl RoomActor {
         }
         self.record.is_busy = true;
         let update = std::mem::take(&mut self.record.update);
-        let shared = Arc::clone(&self.shared);
+        let env = Arc::clone(&self.env);
         let room = self.core().room_epoch();
         self.work.push(Box::pin(async move {
-            let answer = shared.adapter.update_room(&room, update.clone()).await;
+            let answer = env.host.adapter.update_room(&room, update.clone()).await;
             if answer.as_ref().is_err_and(AdapterError::is_temporary) {
                 tokio::time::sleep(RETRY).await;
             }
@@ -74,7 +74,7 @@ impl RoomActor {
 
     /// Asks the registry whether every seat is free.
     pub(in crate::room::actor) fn ask_vacancy(&mut self) {
-        if !self.empty.begin_vacancy_check(Instant::now() + VACANCY_RETRY, &self.shared.lease) {
+        if !self.empty.begin_vacancy_check(Instant::now() + VACANCY_RETRY, &self.env.host.lease) {
             return;
         }
         self.context.with_calls(|calls| calls.set_room_idle(true));
@@ -82,12 +82,12 @@ impl RoomActor {
             return;
         }
         self.record.is_busy = true;
-        let shared = Arc::clone(&self.shared);
+        let env = Arc::clone(&self.env);
         let core = Arc::clone(self.handle.core_arc());
         let ask = async move {
             // A kicked player who returns finds its ending by waiting in this room.
             let _ = tokio::time::timeout(crate::room::endings::WAIT_MAX, core.pending_endings.wait()).await;
-            is_vacant(&shared, &core).await
+            is_vacant(&env, &core).await
         };
         self.work.push(Box::pin(async move { Done::Vacant(in_own_task(ask).await) }));
     }
@@ -120,14 +120,14 @@ pub(super) async fn in_own_task<T: Send + 'static>(
 
 /// Checks whether every seat is free. Locks the room before the final seat count, so that no player can take a seat
 /// before the room ends.
-pub(in crate::room::actor) async fn is_vacant(shared: &Shared, core: &RoomCore) -> AdapterResult<Vacancy> {
-    shared.seat_releases.flush().await;
-    let permit = shared.registry_permits.ending().await;
-    shared.with_permit(permit, &core.room_id, pin!(lock_if_vacant(shared, core))).await
+pub(in crate::room::actor) async fn is_vacant(env: &Environment, core: &RoomCore) -> AdapterResult<Vacancy> {
+    env.host.seat_releases.flush().await;
+    let permit = env.host.registry_permits.ending().await;
+    env.host.with_permit(permit, &core.room_id, pin!(lock_if_vacant(env, core))).await
 }
 
-async fn lock_if_vacant(shared: &Shared, core: &RoomCore) -> AdapterResult<Vacancy> {
-    if !seats_free(shared, core).await? {
+async fn lock_if_vacant(env: &Environment, core: &RoomCore) -> AdapterResult<Vacancy> {
+    if !seats_free(env, core).await? {
         return Ok(Vacancy::Taken);
     }
     if core.saved_type.kind().has_fixed_id() {
@@ -135,13 +135,13 @@ async fn lock_if_vacant(shared: &Shared, core: &RoomCore) -> AdapterResult<Vacan
         return Ok(Vacancy::Free);
     }
     let lock = RoomUpdate { is_locked: Some(true), ..RoomUpdate::default() };
-    shared.adapter.update_room(&core.room_epoch(), lock).await?;
-    let free = seats_free(shared, core).await?;
+    env.host.adapter.update_room(&core.room_epoch(), lock).await?;
+    let free = seats_free(env, core).await?;
     Ok(if free { Vacancy::Free } else { Vacancy::TakenAndLocked })
 }
 
-async fn seats_free(shared: &Shared, core: &RoomCore) -> AdapterResult<bool> {
-    let seats = shared.adapter.seat_count(&core.room_epoch()).await?;
+async fn seats_free(env: &Environment, core: &RoomCore) -> AdapterResult<bool> {
+    let seats = env.host.adapter.seat_count(&core.room_epoch()).await?;
     Ok(seats.ok_or_else(|| Rejection::RoomUnknown(core.room_id.clone()))? == 0)
 }
 

@@ -9,13 +9,9 @@ use tokio::time::{Instant, timeout};
 
 use crate::{
     adapter::{LeaseGap, LostRoom, RawSnapshot, Recovery, RunOrigin, retry},
+    host::lost_rooms::UnstoredRoom,
     model::{NewRoom, RoomType, RoomTypeSpec},
-    room::{
-        Player,
-        actor::RoomActor,
-        entry::token::SessionToken,
-        shared::{Shared, lost_rooms::UnstoredRoom},
-    },
+    room::{Player, actor::RoomActor, entry::token::SessionToken, environment::Environment},
     util::{log_limit::log_limited, task::spawn},
 };
 
@@ -27,7 +23,7 @@ const KEEPING_MAX: Duration = Duration::from_secs(1);
 impl RoomActor {
     /// Call before the first hook, which may change the lock or the metadata.
     pub(in crate::room::actor) fn note_origin(&mut self, snapshot: &RawSnapshot) {
-        if self.shared.adapter.is_remote() {
+        if self.env.host.adapter.is_remote() {
             let origin = RunOrigin::of(snapshot, self.core().is_locked(), &self.core().metadata());
             self.transfer.origin = Some((origin, Instant::now()));
         }
@@ -35,12 +31,16 @@ impl RoomActor {
 
     /// Call before the players are told, so that they find the room when they reconnect.
     pub(in crate::room::actor) async fn recover_if_forgotten(&mut self) {
-        let shared = Arc::clone(&self.shared);
-        let Some(lost) = shared.adapter.is_remote().then(|| self.as_lost()).flatten() else { return };
+        let env = Arc::clone(&self.env);
+        let Some(lost) = env.host.adapter.is_remote().then(|| self.as_lost()).flatten() else { return };
         let room = &lost.snapshot.room_id;
         let attempts = retry(|| async {
-            shared
-                .with_permit(shared.registry_permits.ending().await, room, Box::pin(shared.adapter.recover_room(&lost)))
+            env.host
+                .with_permit(
+                    env.host.registry_permits.ending().await,
+                    room,
+                    Box::pin(env.host.adapter.recover_room(&lost)),
+                )
                 .await
         });
         let reason = match timeout(RECOVERY_MAX, attempts).await {
@@ -54,7 +54,7 @@ impl RoomActor {
             Err(_) => "Redis is unavailable".to_owned(),
         };
         // After a timeout, the task goes on.
-        let _ = timeout(KEEPING_MAX, spawn(report_unstored(shared, lost, reason))).await;
+        let _ = timeout(KEEPING_MAX, spawn(report_unstored(env, lost, reason))).await;
     }
 
     /// Call when a room that is to be parked has to wait for the backend or the lease, which may never return.
@@ -73,7 +73,7 @@ impl RoomActor {
     pub(super) fn note_last_state(&self, snapshot: &RawSnapshot) {
         let core = self.core();
         let Some(room_type) = self.recorded_type() else { return };
-        self.shared.lost_rooms.note_last_state(UnstoredRoom {
+        self.env.host.lost_rooms.note_last_state(UnstoredRoom {
             room_type,
             is_locked: self.record.is_locked,
             metadata: core.metadata(),
@@ -105,12 +105,12 @@ impl RoomActor {
         let of_boot = |time| ago(core.clock.boot().saturating_sub(time));
         let saved_at = ago(Duration::from_millis(core.clock.wall_ms().saturating_sub(id.timestamp)));
         Some(LostRoom {
-            server_id: self.shared.server_id.clone(),
+            server_id: self.env.host.server_id.clone(),
             epoch: core.epoch(),
             created_at: core.created_at,
             origin: self.transfer.origin.filter(|_| self.has_state).map(|(origin, _)| origin),
             confirmed_at: saved_at.max(self.transfer.origin.map(|(_, restored_at)| restored_at)),
-            lease_gap: self.shared.lease.last_gap().and_then(|gap| {
+            lease_gap: self.env.host.lease.last_gap().and_then(|gap| {
                 Some(LeaseGap { start: of_boot(gap.start)?, renewed_at: gap.renewed_at.and_then(of_boot) })
             }),
             has_own_max_players: spec.max_players != core.config.max_players || spec.metadata.queue().is_some(),
@@ -132,12 +132,12 @@ impl RoomActor {
 }
 
 /// Keeps the state as a file, and names the room in the log. No rate limit applies, since operators need every name.
-async fn report_unstored(shared: Arc<Shared>, lost: LostRoom, reason: String) {
+async fn report_unstored(env: Arc<Environment>, lost: LostRoom, reason: String) {
     let room = lost.snapshot.room_id.clone();
     let version = lost.snapshot.version;
     let LostRoom { record: NewRoom { room_type, spec, .. }, is_locked, epoch, snapshot, .. } = lost;
     let kept =
-        shared.lost_rooms.keep(UnstoredRoom { room_type, is_locked, metadata: spec.metadata, epoch, snapshot }).await;
+        env.host.lost_rooms.keep(UnstoredRoom { room_type, is_locked, metadata: spec.metadata, epoch, snapshot }).await;
     let file = kept.map_or_else(|error| format!("not written: {error}"), |path| path.display().to_string());
     tracing::error!(%room, version, reason, file, "a room that ran here is not stored again: check whether its last saves are lost");
 }

@@ -16,11 +16,12 @@ use crate::{
         AdapterError, AdapterResult, Consistency, DistributedAdapter, RawSnapshot, SnapshotContent, retry, retry_for,
     },
     calls::services::{PendingCall, Risk},
+    host::standby::{SnapshotId, copy_as_json, read_copy},
     model::{PlayerSnapshot, RoomSnapshot, SavedLogins},
     platform::process::thread_cpu_time,
     registry::Rejection,
     room::{
-        Player, RoomContext, RoomError, RoomHooks, SnapshotId,
+        Player, RoomContext, RoomError, RoomHooks,
         actor::{
             Done, Purpose, RoomActor,
             hooks::{
@@ -31,12 +32,9 @@ use crate::{
         },
         core::{Ended, RoomCore},
         effect::{Effect, Problem},
+        environment::Environment,
         saved_player::SavedPlayer,
         saves::{Awaited, Reason, Step, Unsaved, health::SaveFailure},
-        shared::{
-            Shared,
-            standby::{copy_as_json, read_copy},
-        },
     },
     util::log_limit::log_limited,
 };
@@ -194,7 +192,7 @@ impl RoomActor {
     }
 
     fn write_in_background(&self, reason: Reason, unsaved: Box<Unsaved>) {
-        let shared = Arc::clone(&self.shared);
+        let env = Arc::clone(&self.env);
         let core = Arc::clone(self.handle.core_arc());
         let logins = Player::logins(&core.players());
         core.stats.lock().state_bytes = Some(unsaved.snapshot.content.bytes());
@@ -203,18 +201,18 @@ impl RoomActor {
         let task = async move {
             if has_kicks {
                 // The seats must be free before the snapshot is stored.
-                shared.seat_releases.flush().await;
+                env.host.seat_releases.flush().await;
             }
             // Players wait for a requested save, so it does not queue behind other rooms' periodic saves.
             let permit = match reason {
-                Reason::Periodic => shared.registry_permits.snapshot(unsaved.snapshot.content.bytes()).await,
+                Reason::Periodic => env.host.registry_permits.snapshot(unsaved.snapshot.content.bytes()).await,
                 Reason::Requested => None,
             };
             let limit = if reason == Reason::Requested { Duration::MAX } else { Duration::ZERO };
-            let written = retry_for(limit, || write_new(&*shared.adapter, &core, &unsaved, &logins));
-            shared.with_permit(permit, &core.room_id, pin!(written)).await?;
+            let written = retry_for(limit, || write_new(&*env.host.adapter, &core, &unsaved, &logins));
+            env.host.with_permit(permit, &core.room_id, pin!(written)).await?;
             // After a lasting error, each call is stored once the gate has released it.
-            let _ = retry(|| shared.caller.store(&calls)).await;
+            let _ = retry(|| env.calls.caller.store(&calls)).await;
             Ok(unsaved)
         };
         self.work.push(Box::pin(async move { Done::Written(reason, in_own_task(task).await) }));
@@ -231,15 +229,15 @@ impl RoomActor {
         if let (Purpose::Stop, Ok(snapshot)) = (purpose, &snapshot) {
             self.note_last_state(snapshot);
         }
-        let paced_by = (purpose == Purpose::Stop).then_some(&*self.shared);
+        let paced_by = (purpose == Purpose::Stop).then_some(&*self.env);
         let version = self.context.save_snapshot(snapshot, paced_by).await?;
         if purpose == Purpose::Stop {
-            self.shared.lost_rooms.forget_last_state(&self.core().room_id);
+            self.env.host.lost_rooms.forget_last_state(&self.core().room_id);
         }
         // A room that is not live yet would be created again after a crash.
         if self.core().has_started() {
             let calls = self.context.with_calls(|calls| calls.unstored());
-            self.shared.caller.store(&calls).await.map_err(RoomError::Save)?;
+            self.env.calls.caller.store(&calls).await.map_err(RoomError::Save)?;
         }
         Ok(version)
     }
@@ -259,7 +257,7 @@ impl RoomActor {
     pub(in crate::room::actor) async fn void_copies(&mut self) -> Result<Option<SnapshotId>, Ended> {
         let Some((version, content)) = self.context.saves.stored_again() else { return Ok(None) };
         let snapshot = snapshot_with(self.core(), content, version);
-        let adapter = &*self.shared.adapter;
+        let adapter = &*self.env.host.adapter;
         let core = self.handle.core();
         let logins = Player::logins(&core.players());
         tokio::select! {
@@ -276,7 +274,7 @@ impl RoomActor {
         let Some((content, logins)) = copy.and_then(|copy| self.checked_copy(copy)) else { return false };
         let version = self.context.saves.next_version();
         let snapshot = snapshot_with(self.core(), content, version);
-        let (adapter, core) = (&*self.shared.adapter, self.handle.core());
+        let (adapter, core) = (&*self.env.host.adapter, self.handle.core());
         retry_for(LAST_MAX, || write(adapter, core, &snapshot, &logins)).await.is_ok()
     }
 
@@ -326,7 +324,7 @@ impl RoomContext {
     async fn save_snapshot(
         &mut self,
         snapshot: Result<RawSnapshot, RoomError>,
-        paced_by: Option<&Shared>,
+        paced_by: Option<&Environment>,
     ) -> Result<u64, RoomError> {
         let Self { core, adapter, saves, .. } = self;
         let save = async {

@@ -1,38 +1,37 @@
-//! What all rooms of a server share.
+//! What a server gives all of its rooms, without knowing any of them.
 //!
 //! | subject | files |
 //! |---|---|
 //! | whether this server may act, and how long it could not | `lease_deadline`, `outages` |
-//! | whose turn it is to tick, restore or write | `tick_slots`, `snapshot_groups`, `early_saves`, `restore_queue`, `registry_permits`, `last_saves`, `script_types`, `priority_semaphore` |
+//! | whose turn it is to tick, restore or write | `tick_slots`, `tick_pacing`, `snapshot_groups`, `early_saves`, `restore_queue`, `registry_permits`, `last_saves`, `script_types`, `priority_semaphore` |
 //! | how many rooms fit into the memory | `memory`, `memory_estimate` |
-//! | where players are, and which seats they have left | `seated`, `seat_releases` |
+//! | the seats that players have left | `seat_releases` |
 //! | copies, and states that could not be stored | `standby`, `json_fallback`, `lost_rooms` |
-//! | which other servers have just left | `departures` |
-//! | logs and problems | `tally`, `disconnect_log`, `failed_admissions`, `health_finding` |
+//! | moves, and which other servers have just left | `migration`, `departures` |
+//! | rooms that end the process, or admit nobody | `crash_markers`, `failed_admissions` |
 //! | the game's shared values, and `dev` mode | `shared_values`, `dev_mode` |
 
+pub(crate) mod crash_markers;
 pub(crate) mod departures;
 pub(crate) mod dev_mode;
-pub(crate) mod disconnect_log;
 pub(crate) mod early_saves;
 pub(crate) mod failed_admissions;
-pub(super) mod json_fallback;
+pub(crate) mod json_fallback;
 pub(crate) mod last_saves;
 pub(crate) mod lease_deadline;
 pub(crate) mod lost_rooms;
 pub(crate) mod memory;
 mod memory_estimate;
+pub(crate) mod migration;
 mod outages;
-pub(super) mod priority_semaphore;
+pub(crate) mod priority_semaphore;
 pub(crate) mod registry_permits;
 pub(crate) mod restore_queue;
 pub(crate) mod script_types;
 pub(crate) mod seat_releases;
-pub(crate) mod seated;
-pub(super) mod shared_values;
+pub(crate) mod shared_values;
 pub(crate) mod snapshot_groups;
 pub(crate) mod standby;
-pub(crate) mod tally;
 pub(crate) mod tick_pacing;
 pub(crate) mod tick_slots;
 
@@ -41,29 +40,24 @@ use std::{
     time::Duration,
 };
 
-use tokio::sync::SemaphorePermit;
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
 use self::{
-    dev_mode::DevMode, last_saves::LastSaves, lease_deadline::LeaseDeadline, registry_permits::RegistryPermits,
-    restore_queue::RestoreQueue, seat_releases::SeatReleases, seated::Sessions, shared_values::SharedValues,
-    standby::Standby, tally::RoomTally, tick_slots::TickSlots,
-};
-use super::{
-    faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
-    migration::LeftToOthers,
-    work::ServerWork,
+    crash_markers::CrashMarkers, departures::Departures, dev_mode::DevMode, early_saves::EarlySaves,
+    failed_admissions::FailedAdmissions, last_saves::LastSaves, lease_deadline::LeaseDeadline, lost_rooms::LostRooms,
+    memory::Memory, migration::LeftToOthers, registry_permits::RegistryPermits, restore_queue::RestoreQueue,
+    script_types::ScriptTypes, seat_releases::SeatReleases, shared_values::SharedValues,
+    snapshot_groups::SnapshotGroups, standby::Standby, tick_pacing::TickPacing, tick_slots::TickSlots,
 };
 use crate::{
     adapter::DistributedAdapter,
-    calls::{dispatcher::Dispatcher, peers::Peers, services::Caller, waker::Waker},
     clock::Clock,
     health::Health,
     model::{RoomId, ServerEpoch, ServerId},
 };
 
-/// The parts of the server that its rooms use.
 #[derive(Debug)]
-pub(crate) struct Shared {
+pub(crate) struct Host {
     pub(crate) adapter: Arc<dyn DistributedAdapter>,
     pub(crate) clock: Clock,
     pub(crate) crash_markers: Arc<CrashMarkers>,
@@ -71,35 +65,25 @@ pub(crate) struct Shared {
     pub(crate) game_release: u64,
     pub(crate) server_id: ServerId,
     /// This server's current registration.
-    pub(crate) registration: tokio::sync::watch::Receiver<Option<ServerEpoch>>,
-    pub(crate) departures: departures::Departures,
-    pub(crate) tick_pacing: tick_pacing::TickPacing,
+    pub(crate) registration: watch::Receiver<Option<ServerEpoch>>,
+    pub(crate) departures: Departures,
+    pub(crate) tick_pacing: TickPacing,
     pub(crate) tick_slots: Arc<TickSlots>,
-    pub(crate) early_saves: early_saves::EarlySaves,
-    pub(crate) snapshot_groups: snapshot_groups::SnapshotGroups,
+    pub(crate) early_saves: EarlySaves,
+    pub(crate) snapshot_groups: SnapshotGroups,
     pub(crate) lease: Arc<LeaseDeadline>,
-    pub(crate) sessions: Arc<Sessions>,
     pub(crate) seat_releases: SeatReleases,
-    pub(crate) peers: Peers,
-    pub(crate) dispatcher: Dispatcher,
-    pub(crate) caller: Arc<Caller>,
-    pub(crate) waker: Arc<Waker>,
     pub(crate) registry_permits: RegistryPermits,
     pub(crate) last_saves: LastSaves,
-    pub(crate) memory: Arc<memory::Memory>,
+    pub(crate) memory: Arc<Memory>,
     pub(crate) restore_queue: RestoreQueue,
-    pub(crate) script_types: script_types::ScriptTypes,
-    pub(crate) restarts: Restarts,
+    pub(crate) script_types: ScriptTypes,
     pub(crate) left_to_others: LeftToOthers,
-    pub(crate) lost_rooms: lost_rooms::LostRooms,
-    pub(crate) panic_reports: PanicReports,
-    pub(crate) disconnect_log: disconnect_log::DisconnectLog,
+    pub(crate) lost_rooms: LostRooms,
     /// Limits the admission checks that run at once.
-    pub(crate) admissions: Arc<tokio::sync::Semaphore>,
-    pub(crate) failed_admissions: failed_admissions::FailedAdmissions,
-    pub(crate) work: ServerWork,
+    pub(crate) admissions: Arc<Semaphore>,
+    pub(crate) failed_admissions: FailedAdmissions,
     pub(crate) health: Health,
-    pub(crate) tally: RoomTally,
     pub(crate) values: Arc<SharedValues>,
     /// Sends copies of rooms to the standby server. Unset if this server has no relay.
     pub(crate) standby: OnceLock<Arc<dyn Standby>>,
@@ -113,7 +97,7 @@ pub(crate) struct Shared {
     pub(crate) give_back_within: Duration,
 }
 
-impl Shared {
+impl Host {
     /// Holds `permit` during `work`. Gives it up early if the room's shard stalls, since other rooms need it.
     pub(crate) async fn with_permit<T>(
         &self,

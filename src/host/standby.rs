@@ -14,7 +14,6 @@ use crate::{
     adapter::{RawSnapshot, SnapshotContent},
     model::{KeptLogin, PlayerId, RoomEpoch, RoomId, SavedLogins, SeatId},
     registry::limits::SNAPSHOT_BYTES_MAX,
-    room::Player,
     util::{json_nesting::cut_after, key_order::Ordered, words},
 };
 
@@ -68,26 +67,11 @@ impl SnapshotId {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct CopiedPlayer {
-    id: PlayerId,
-    seat_id: SeatId,
-    data: Ordered,
+    pub(crate) id: PlayerId,
+    pub(crate) seat_id: SeatId,
+    pub(crate) data: Ordered,
     #[serde(default)]
-    login: KeptLogin,
-}
-
-impl CopiedPlayer {
-    pub(crate) fn all(players: &[Player]) -> Vec<Self> {
-        let logins = Player::logins(players);
-        players
-            .iter()
-            .map(|player| Self {
-                id: player.id().clone(),
-                seat_id: player.seat_id(),
-                data: player.ordered_data(),
-                login: logins.on_seat(player.seat_id()),
-            })
-            .collect()
-    }
+    pub(crate) login: KeptLogin,
 }
 
 /// Returns a copy of either form as JSON. Malformed words give no bytes, which nobody stores or restores.

@@ -19,13 +19,13 @@ const SHOWN: Duration = Duration::from_secs(30);
 pub(crate) struct FailedAdmissions(Mutex<BTreeMap<RoomType, (u32, Instant)>>);
 
 impl FailedAdmissions {
-    pub(in crate::room) fn note_failure(&self, room_type: &RoomType) {
+    pub(crate) fn note_failure(&self, room_type: &RoomType) {
         let mut types = self.0.lock();
         let earlier = types.get(room_type).filter(|(_, last)| last.elapsed() < SHOWN).map_or(0, |(count, _)| *count);
         types.insert(room_type.clone(), (earlier.saturating_add(1), Instant::now()));
     }
 
-    pub(in crate::room) fn note_verdict(&self, room_type: &RoomType) {
+    pub(crate) fn note_verdict(&self, room_type: &RoomType) {
         self.0.lock().remove(room_type);
     }
 
