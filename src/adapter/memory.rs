@@ -65,7 +65,7 @@ impl Default for MemoryOptions {
 /// An adapter for an in-memory registry.
 #[derive(Debug)]
 pub struct MemoryAdapter {
-    shared: Arc<Shared>,
+    shared: Arc<MemoryStore>,
     node_id: NodeId,
     hub: EventHub,
     open: AtomicBool,
@@ -73,7 +73,7 @@ pub struct MemoryAdapter {
 }
 
 #[derive(Debug)]
-struct Shared {
+struct MemoryStore {
     options: MemoryOptions,
     started_wall_ms: u64,
     started_boot: Duration,
@@ -111,7 +111,8 @@ impl MemoryAdapter {
         };
         let started_wall_ms = options.clock.wall_ms();
         let started_boot = options.clock.boot();
-        let shared = Shared { options, started_wall_ms, started_boot, inner: Mutex::new(inner), sooner: Notify::new() };
+        let shared =
+            MemoryStore { options, started_wall_ms, started_boot, inner: Mutex::new(inner), sooner: Notify::new() };
         Self::handle(Arc::new(shared))
     }
 
@@ -127,7 +128,7 @@ impl MemoryAdapter {
         self.shared.expire();
     }
 
-    fn handle(shared: Arc<Shared>) -> Self {
+    fn handle(shared: Arc<MemoryStore>) -> Self {
         let hub = EventHub::default();
         let clock_of = Arc::downgrade(&shared);
         hub.convert_time(move |stamp_ms| clock_of.upgrade().map_or(stamp_ms, |shared| shared.wall_ms_of(stamp_ms)));
@@ -147,7 +148,7 @@ impl MemoryAdapter {
     }
 }
 
-impl Shared {
+impl MemoryStore {
     /// Returns a monotonic time in milliseconds: the wall-clock time at startup plus the elapsed time.
     fn now_ms(&self) -> u64 {
         self.started_wall_ms + millis(self.options.clock.boot().saturating_sub(self.started_boot))

@@ -50,11 +50,11 @@ const COMMANDS_WAITING_MAX: usize = 64;
 #[derive(Debug, Clone)]
 pub struct Client {
     /// `AssertUnwindSafe` keeps `Client` unwind safe.
-    shared: Arc<AssertUnwindSafe<Shared>>,
+    shared: Arc<AssertUnwindSafe<ClientParts>>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct ClientParts {
     commands: mpsc::Sender<Command>,
     context: Context,
     system: Arc<System>,
@@ -89,7 +89,7 @@ impl Client {
         context.run(move |turn| {
             dropped.poll_unpin(&mut task::Context::from_waker(turn.waker)).is_pending() && driver.advance(turn)
         });
-        let shared = Shared { commands, context, system, seat: RwLock::default(), timers, _alive: alive };
+        let shared = ClientParts { commands, context, system, seat: RwLock::default(), timers, _alive: alive };
         connected.await.unwrap_or(Err(ClientError::Closed))?;
         Ok((Self { shared: Arc::new(AssertUnwindSafe(shared)) }, Events::new(events)))
     }

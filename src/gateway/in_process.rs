@@ -11,7 +11,7 @@ use super::{
     User,
     calls::Caller,
     connection::execute_calls,
-    shared::{ConnectionInfo, OpenConnection, Shared, Visitor},
+    shared::{ConnectionInfo, GatewayState, OpenConnection, Visitor},
     socket::{
         packets::{Action, Sorter},
         state::{ConnectionState, Waiting, send},
@@ -30,7 +30,7 @@ pub(crate) struct InProcess {
     pub(crate) received: SendQueue,
 }
 
-pub(super) fn connect(shared: &Arc<Shared>, player_id: PlayerId, user: Option<User>) -> InProcess {
+pub(super) fn connect(shared: &Arc<GatewayState>, player_id: PlayerId, user: Option<User>) -> InProcess {
     let (packets, sent) = mpsc::unbounded_channel();
     let (connection, received) = Connection::with_memory(shared.config.send_queue, shared.config.send_queue_bytes);
     let remote = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));

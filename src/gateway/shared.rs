@@ -87,7 +87,7 @@ pub(super) struct OpenConnection {
 }
 
 /// State shared by all connections of a gateway.
-pub(super) struct Shared {
+pub(super) struct GatewayState {
     pub(super) manager: DistributedRoomManager,
     pub(super) config: GatewayConfig,
     pub(super) authenticator: Arc<dyn Authenticator>,
@@ -125,7 +125,7 @@ pub(super) struct Shared {
     pub(super) readiness: Option<Readiness>,
 }
 
-impl Shared {
+impl GatewayState {
     pub(super) fn is_proxy(&self, address: SocketAddr) -> bool {
         self.config.trusted_proxies.iter().any(|range| range.contains(address.ip()))
     }

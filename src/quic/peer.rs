@@ -25,10 +25,10 @@ const RETRY_MAX: Duration = Duration::from_millis(500);
 /// A handle to the node at one address. Cheap to clone; all clones share one connection.
 #[derive(Clone)]
 pub struct Peer {
-    shared: Arc<Shared>,
+    shared: Arc<PeerState>,
 }
 
-struct Shared {
+struct PeerState {
     endpoint: Endpoint,
     address: String,
     name: Name,
@@ -58,7 +58,7 @@ impl Peer {
         endpoint.certificates().include(&link);
         let address = address.into();
         let name = Name::default();
-        Self { shared: Arc::new(Shared { endpoint, address, name, label, dialling, link }) }
+        Self { shared: Arc::new(PeerState { endpoint, address, name, label, dialling, link }) }
     }
 
     /// Returns the peer's address.

@@ -32,12 +32,12 @@ pub(super) struct Place {
 #[derive(Debug)]
 pub(super) struct Page {
     pub(super) address: SocketAddr,
-    shared: Arc<Shared>,
+    shared: Arc<PageState>,
     _serving: AbortOnDropHandle<()>,
 }
 
 #[derive(Debug, Default)]
-struct Shared {
+struct PageState {
     places: Mutex<Vec<Place>>,
     /// Channel for kill requests; `None` while kills are disabled.
     order: Mutex<Option<oneshot::Sender<String>>>,
@@ -47,7 +47,7 @@ impl Page {
     pub(super) async fn open() -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(PageState::default());
         let script = ([(header::CONTENT_TYPE, "text/javascript")], BROWSER_CLIENT);
         let routes = Router::new()
             .route("/", get(Html(include_str!("page.html"))))
@@ -78,7 +78,7 @@ impl Page {
     }
 }
 
-async fn view(State(shared): State<Arc<Shared>>) -> Json<Value> {
+async fn view(State(shared): State<Arc<PageState>>) -> Json<Value> {
     let places = shared.places.lock().clone();
     let mut leader = None;
     let mut rooms = Vec::new();
@@ -103,7 +103,7 @@ async fn view(State(shared): State<Arc<Shared>>) -> Json<Value> {
 }
 
 async fn kill(
-    State(shared): State<Arc<Shared>>,
+    State(shared): State<Arc<PageState>>,
     Path(server_id): Path<String>,
     headers: HeaderMap,
 ) -> (StatusCode, &'static str) {

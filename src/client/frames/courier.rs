@@ -22,20 +22,20 @@ use crate::{
 
 /// What a seat's handle and its courier share.
 #[derive(Debug)]
-pub(super) struct Shared {
+pub(super) struct SeatState {
     pub(super) player: Mutex<Player>,
     pub(super) mailbox: Mutex<Mailbox>,
 }
 
 #[derive(Debug)]
 pub(super) struct Courier {
-    shared: Arc<Shared>,
+    shared: Arc<SeatState>,
     view: View,
     late_leave: Option<Box<LateLeave>>,
 }
 
 impl Courier {
-    pub(super) fn new(shared: Arc<Shared>) -> Self {
+    pub(super) fn new(shared: Arc<SeatState>) -> Self {
         Self { shared, view: View::default(), late_leave: None }
     }
 

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
 use super::{
-    courier::{Courier, Shared},
+    courier::{Courier, SeatState},
     match_options::MatchOptions,
     pending::Pending,
     player::Player,
@@ -51,7 +51,7 @@ pub struct Lobby {
     context: Context,
     searches: Arc<Mutex<Searches>>,
     /// The seats that may still search for a match, if the lobby is one player.
-    single: Option<Arc<Mutex<Vec<Weak<Shared>>>>>,
+    single: Option<Arc<Mutex<Vec<Weak<SeatState>>>>>,
 }
 
 impl Lobby {
@@ -167,14 +167,14 @@ impl Lobby {
         urls.iter().map(|url| address::without_query(url).to_owned()).collect()
     }
 
-    fn start(&self, player: Player) -> Arc<Shared> {
-        let shared = Arc::new(Shared { player: Mutex::new(player), mailbox: Mutex::default() });
+    fn start(&self, player: Player) -> Arc<SeatState> {
+        let shared = Arc::new(SeatState { player: Mutex::new(player), mailbox: Mutex::default() });
         let mut courier = Courier::new(Arc::clone(&shared));
         self.context.run(move |turn| courier.advance(turn));
         shared
     }
 
-    fn seat<S, O>(&self, shared: Arc<Shared>) -> Seat<S, O> {
+    fn seat<S, O>(&self, shared: Arc<SeatState>) -> Seat<S, O> {
         Seat::new(shared, self.context.clone())
     }
 

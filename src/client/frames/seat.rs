@@ -9,7 +9,7 @@ use serde::{
 use tokio::sync::oneshot;
 
 use super::{
-    courier::Shared,
+    courier::SeatState,
     event::{SeatEvent, Status},
     follower::{Follower, Picker},
     mailbox::Facts,
@@ -44,7 +44,7 @@ const FIRST_TICK: Duration = Duration::from_secs(3);
 /// Dropping a seat closes its connection. The room then keeps the player for its grace period, so that the game can
 /// [resume](crate::client::Lobby::resume). A new seat that is dropped before it has joined is given up.
 pub struct Seat<S, O = IgnoredAny> {
-    shared: Arc<Shared>,
+    shared: Arc<SeatState>,
     context: Context,
     /// The player's `owner` for as long as this is its handle.
     owner: u32,
@@ -132,7 +132,7 @@ impl<S: DeserializeOwned, O: DeserializeOwned> Seat<S, O> {
 }
 
 impl<S, O> Seat<S, O> {
-    pub(super) fn new(shared: Arc<Shared>, context: Context) -> Self {
+    pub(super) fn new(shared: Arc<SeatState>, context: Context) -> Self {
         let owner = shared.player.lock().owner;
         let player = Arc::clone(&shared);
         let send = move |data| player.player.lock().send_step(data);

@@ -66,7 +66,7 @@ use self::{
 };
 use super::{
     AuthError, AuthRequest, GatewayConfig, User, connection,
-    shared::{Shared, Visitor},
+    shared::{GatewayState, Visitor},
     socket::{
         PlayerSocket,
         stream::{HttpStream, Socket},
@@ -88,7 +88,7 @@ const WRITE_BYTES: usize = 8 * 1024;
 pub(super) async fn accept_all(
     listener: TcpListener,
     certificate: Option<Certificate>,
-    shared: Arc<Shared>,
+    shared: Arc<GatewayState>,
     stopping: CancellationToken,
 ) {
     let refusals = Arc::new(Semaphore::new(Shares::of_this_process().refusals));
@@ -119,7 +119,7 @@ async fn answer(
     certificate: Option<Certificate>,
     router: Router,
     mut accepted: Accepted,
-    shared: Arc<Shared>,
+    shared: Arc<GatewayState>,
     stopping: CancellationToken,
 ) {
     let opening = open_stream(stream, certificate, &mut accepted, &shared);
@@ -138,7 +138,7 @@ async fn open_stream(
     mut stream: TcpStream,
     certificate: Option<Certificate>,
     accepted: &mut Accepted,
-    shared: &Shared,
+    shared: &GatewayState,
 ) -> io::Result<HttpStream> {
     // No other option helps: thin-stream timeouts, a lower minimum timeout and BBR repair a lost packet no sooner.
     stream.set_nodelay(true)?;
@@ -188,7 +188,7 @@ async fn serve_requests(stream: HttpStream, router: Router, limit: Duration, sto
 }
 
 async fn upgrade(
-    State(shared): State<Arc<Shared>>,
+    State(shared): State<Arc<GatewayState>>,
     Extension(accepted): Extension<Accepted>,
     mut request: Request,
 ) -> Response {

@@ -19,11 +19,11 @@ use super::{
     readiness,
 };
 use crate::{
-    gateway::{sdk_files, shared::Shared},
+    gateway::{sdk_files, shared::GatewayState},
     util::log_limit::log_limited,
 };
 
-pub(super) async fn answer(shared: &Shared, accepted: &Accepted, mut request: Request) -> Response {
+pub(super) async fn answer(shared: &GatewayState, accepted: &Accepted, mut request: Request) -> Response {
     if let Some(file) = sdk_files::file(&request) {
         return file;
     }
@@ -62,7 +62,12 @@ pub(super) async fn answer(shared: &Shared, accepted: &Accepted, mut request: Re
 }
 
 /// Returns the game's own response for `/readyz`, if it has such a route or file.
-async fn own_readiness(shared: &Shared, accepted: &Accepted, sender: Sender, request: Request) -> Option<Response> {
+async fn own_readiness(
+    shared: &GatewayState,
+    accepted: &Accepted,
+    sender: Sender,
+    request: Request,
+) -> Option<Response> {
     let for_folder = copy_of_read(&request, request.uri().clone())?;
     if let Some(routes) = shared.routes.clone() {
         let response = call(readiness::marked(routes), request).await;
@@ -94,7 +99,7 @@ fn not_a_websocket(is_player: bool, is_dev: bool) -> Response {
 
 /// Returns `None` if the folder has no such file.
 async fn download(
-    shared: &Shared,
+    shared: &GatewayState,
     downloads: &Downloads,
     accepted: &Accepted,
     sender: Sender,

@@ -12,7 +12,7 @@ use super::{
     address_limit::Counted,
     downloads::{DownloadPermit, Downloads, Progress},
 };
-use crate::gateway::shared::Shared;
+use crate::gateway::shared::GatewayState;
 
 /// The HTTP status and message to reject a connection with.
 pub(super) type Refusal = (StatusCode, String);
@@ -44,7 +44,7 @@ pub(super) struct Permit {
 
 impl Accepted {
     /// Returns `None` if the connection is over a limit, and `refusals` has no permit for telling it so.
-    pub(super) fn new(shared: &Shared, remote: SocketAddr, refusals: &Arc<Semaphore>) -> Option<Self> {
+    pub(super) fn new(shared: &GatewayState, remote: SocketAddr, refusals: &Arc<Semaphore>) -> Option<Self> {
         let place = match player_permit(shared, remote) {
             Ok(permit) => Place::Player(permit),
             Err(refusal) => Place::Refused(refusal, Arc::clone(refusals).try_acquire_owned().ok()?),
@@ -53,7 +53,7 @@ impl Accepted {
     }
 
     /// Takes the connection's permit. Behind a trusted proxy, also applies the per-address limit to the player.
-    pub(super) fn take_permit(&self, shared: &Shared, sender: Sender) -> Result<Permit, Refusal> {
+    pub(super) fn take_permit(&self, shared: &GatewayState, sender: Sender) -> Result<Permit, Refusal> {
         let mut place = self.place.lock();
         let mut permit = match std::mem::replace(&mut *place, Place::Taken) {
             Place::Player(permit) => permit,
@@ -74,7 +74,7 @@ impl Accepted {
     /// Exchanges the connection's permit for one of the downloads. Returns `None` if none is free in time.
     pub(super) async fn begin_download(
         &self,
-        shared: &Shared,
+        shared: &GatewayState,
         downloads: &Downloads,
         Sender { address, .. }: Sender,
     ) -> Option<Arc<DownloadPermit>> {
@@ -93,7 +93,7 @@ impl Accepted {
     }
 }
 
-fn player_permit(shared: &Shared, remote: SocketAddr) -> Result<Permit, Refusal> {
+fn player_permit(shared: &GatewayState, remote: SocketAddr) -> Result<Permit, Refusal> {
     let Ok(of_all) = Arc::clone(&shared.permits).try_acquire_owned() else {
         let text = "this gateway is full or stopping: try another one";
         return Err((StatusCode::SERVICE_UNAVAILABLE, text.to_owned()));
@@ -102,7 +102,7 @@ fn player_permit(shared: &Shared, remote: SocketAddr) -> Result<Permit, Refusal>
 }
 
 /// Counts a connection against the per-address limit. Trusted proxies are exempt.
-fn count_address(shared: &Shared, address: SocketAddr) -> Result<Option<Counted>, Refusal> {
+fn count_address(shared: &GatewayState, address: SocketAddr) -> Result<Option<Counted>, Refusal> {
     if shared.is_proxy(address) {
         return Ok(None);
     }

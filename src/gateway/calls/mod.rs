@@ -37,7 +37,7 @@ use self::{
 use super::{
     login::User,
     room_lists::ListWatch,
-    shared::{Shared, Visitor},
+    shared::{GatewayState, Visitor},
     socket::{
         packets::Call,
         state::{ConnectionState, send, send_with_reason},
@@ -57,7 +57,7 @@ use crate::{
 
 /// One connection and its player; executes the player's calls.
 pub(super) struct Caller {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<GatewayState>,
     pub(super) connection: Connection,
     /// The player's address and the hashes derived from it. Legacy clients follow a redirect on a new connection, so
     /// only a connection's first join needs `client_hash`. After a join or redirect, `client_hash` is reset to 0.
@@ -86,7 +86,7 @@ pub(super) struct Caller {
 
 impl Caller {
     pub(super) fn new(
-        shared: Arc<Shared>,
+        shared: Arc<GatewayState>,
         connection: Connection,
         visitor: Visitor,
         user: Option<User>,

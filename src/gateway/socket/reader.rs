@@ -28,7 +28,7 @@ use super::{
 };
 use crate::{
     connection::write_batch::write_after,
-    gateway::shared::Shared,
+    gateway::shared::GatewayState,
     protocol::{ErrorCode, MESSAGE_BYTES_MAX, Packet, check_message, encode_echo, heartbeat_number, message},
     room::{Connection, Outgoing, PROOF_MAX},
 };
@@ -46,7 +46,7 @@ const BURST_GAP: Duration = Duration::from_secs(2);
 
 /// The reading side of a connection.
 pub(in crate::gateway) struct Reader {
-    shared: Arc<Shared>,
+    shared: Arc<GatewayState>,
     connection: Connection,
     calls: mpsc::Sender<Waiting>,
     state: Arc<ConnectionState>,
@@ -75,7 +75,7 @@ enum Next {
 
 impl Reader {
     pub(in crate::gateway) fn new(
-        shared: Arc<Shared>,
+        shared: Arc<GatewayState>,
         connection: Connection,
         calls: mpsc::Sender<Waiting>,
         state: Arc<ConnectionState>,

@@ -55,9 +55,9 @@ thread_local! {
 }
 
 /// The connection task's handle to a player's byte stream.
-pub(in crate::gateway) struct Socket(Arc<Shared>);
+pub(in crate::gateway) struct Socket(Arc<SocketState>);
 
-struct Shared {
+struct SocketState {
     wire: Mutex<Wire>,
     transfers: Arc<Transfers>,
 }
@@ -82,7 +82,7 @@ impl Socket {
 
     fn new(stream: HttpStream, transfers: Arc<Transfers>) -> Self {
         let wire = Wire { stream, frames: Vec::new(), written: 0, added_by: None, is_blocked: false };
-        Self(Arc::new(Shared { wire: Mutex::new(wire), transfers }))
+        Self(Arc::new(SocketState { wire: Mutex::new(wire), transfers }))
     }
 
     pub(in crate::gateway) fn transfers(&self) -> &Arc<Transfers> {
@@ -91,7 +91,7 @@ impl Socket {
 
     /// Returns the handle through which rooms write directly.
     pub(in crate::gateway) fn direct(&self) -> Weak<dyn DirectSocket> {
-        Arc::<Shared>::downgrade(&self.0)
+        Arc::<SocketState>::downgrade(&self.0)
     }
 }
 
@@ -114,7 +114,7 @@ impl Wire {
     }
 }
 
-impl DirectSocket for Shared {
+impl DirectSocket for SocketState {
     fn buffer(&self, message: &Outgoing) -> Buffered {
         let announcement = self.transfers.announcement(message);
         let mut wire = self.wire.lock();
@@ -165,7 +165,7 @@ fn append_payload(frames: &mut Vec<u8>, opcode: OpCode, payload: &[u8]) {
     frames.extend_from_slice(payload);
 }
 
-impl fmt::Debug for Shared {
+impl fmt::Debug for SocketState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Socket").finish_non_exhaustive()
     }

@@ -74,10 +74,10 @@ pub enum AskError {
 /// last clone also stops the node, but does not wait for the shutdown.
 #[derive(Clone)]
 pub struct RaftNode {
-    shared: Arc<Shared>,
+    shared: Arc<RunningNode>,
 }
 
-struct Shared {
+struct RunningNode {
     parts: Parts,
     /// The cluster id; `None` until the node is a member.
     joined: watch::Receiver<Option<ClusterId>>,
@@ -89,7 +89,7 @@ struct Shared {
     thread: NodeThread,
 }
 
-impl Drop for Shared {
+impl Drop for RunningNode {
     fn drop(&mut self) {
         self.stopping.cancel();
     }
@@ -132,7 +132,7 @@ impl RaftNode {
         let stop_if_dropped = stopping.drop_guard();
         let parts = starting.await.map_err(|_| RaftNodeError::Raft("its thread ended".to_owned()))??;
         let stopping = stop_if_dropped.disarm();
-        Ok(Self { shared: Arc::new(Shared { parts, joined, fatal, reported: SetOnce::new(), stopping, thread }) })
+        Ok(Self { shared: Arc::new(RunningNode { parts, joined, fatal, reported: SetOnce::new(), stopping, thread }) })
     }
 
     /// Sets the handler for other members' requests. Requests are rejected until it is set. Later calls have no effect.

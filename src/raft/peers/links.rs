@@ -36,11 +36,11 @@ const FAILURE_KEPT: Duration = Duration::from_secs(4);
 /// The connections that this node has made, by address. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct Links {
-    shared: Arc<Shared>,
+    shared: Arc<LinkTable>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct LinkTable {
     /// The QUIC endpoint. Set to `None` when the node stops, so that remaining clones do not keep the port in use.
     endpoint: RwLock<Option<Endpoint>>,
     record: Arc<RecordFile>,
@@ -107,7 +107,7 @@ impl LinkError {
 impl Links {
     pub(in crate::raft) fn new(endpoint: Endpoint, record: Arc<RecordFile>) -> Self {
         Self {
-            shared: Arc::new(Shared {
+            shared: Arc::new(LinkTable {
                 endpoint: RwLock::new(Some(endpoint)),
                 gate: Gate::new(&record.binding()),
                 record,
