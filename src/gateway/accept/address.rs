@@ -6,6 +6,7 @@ use std::{
 };
 
 use axum::http::HeaderMap;
+use ipnet::IpNet;
 use sha2::{Digest, Sha256};
 
 use crate::util::customer_address::customer_address;
@@ -26,38 +27,22 @@ const SOFTWARE_HEADERS: [&str; 7] = [
 
 /// A range of network addresses, written as `10.0.0.0/8`, or as one address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AddressRange {
-    /// Any address in the range.
-    address: IpAddr,
-    /// Prefix length.
-    bits: u8,
-}
+pub struct AddressRange(IpNet);
 
 impl AddressRange {
     /// Whether an address is in the range.
     pub fn contains(&self, address: IpAddr) -> bool {
-        let differ = match (self.address, address.to_canonical()) {
-            (IpAddr::V4(ours), IpAddr::V4(theirs)) => {
-                u128::from(ours.to_bits() ^ theirs.to_bits()) << (u128::BITS - u32::BITS)
-            }
-            (IpAddr::V6(ours), IpAddr::V6(theirs)) => ours.to_bits() ^ theirs.to_bits(),
-            _ => return false,
-        };
-        differ.leading_zeros() >= u32::from(self.bits)
+        self.0.contains(&address.to_canonical())
     }
 }
 
 impl FromStr for AddressRange {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let parsed = || {
-            let (address, bits) = text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
-            let address = address.parse::<IpAddr>().ok()?;
-            let most = if address.is_ipv4() { 32 } else { 128 };
-            let bits = bits.map_or(Some(most), |bits| bits.parse().ok()).filter(|bits| *bits <= most)?;
-            Some(Self { address, bits })
-        };
-        parsed().ok_or_else(|| format!("{text:?} is not an address range: write one such as 10.0.0.0/8 or 10.0.0.7"))
+        let range = text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
+        range
+            .map(Self)
+            .map_err(|_| format!("{text:?} is not an address range: write one such as 10.0.0.0/8 or 10.0.0.7"))
     }
 }
 
