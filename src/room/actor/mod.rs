@@ -11,22 +11,23 @@
 //! do not block the loop: they run as *work*, and their answers come back as items of the same loop.
 //! The lease is checked before each item, before each hook (`hooks`), and before output leaves (`gate`).
 //!
-//! This file has the loop. Each folder adds the methods for one job, and lists its files.
+//! This file has the loop. Each folder has the types for one job with the loop's methods for it, and lists its files.
 //!
-//! | folder | job | mainly uses |
+//! | folder | job | types |
 //! |---|---|---|
-//! | `input` | commands, timers and finished futures | `receivers`, `timers`, `work` |
-//! | `hooks` | runs the game's code, and handles its errors | `room`, `context`, `script` |
-//! | `players` | joins, reconnects and leaves | `absent` |
-//! | `gate` | holds and sends the hooks' output | `gate`, `receipts`, `view_health`, `view_problem` |
-//! | `storage` | snapshots, copies and the registry's record | `context.saves`, `copying`, `record` |
-//! | `ownership` | the start, the lease and moves | `transfer`, `has_state` |
-//! | `end` | sleep, disposal and every other end | `empty`, `ending` |
+//! | `input` | commands, timers and finished futures | `Mailbox`, `Timers`, `Background` |
+//! | `hooks` | runs the game's code, and handles its errors | `Game`, `RunningWork` |
+//! | `players` | joins, reconnects and leaves | `Seats`, `Rollback` |
+//! | `gate` | holds and sends the hooks' output | `Gate`, `FailingView`, `SentRequests` |
+//! | `storage` | snapshots, copies and the registry's record | `Copies`, `Record`, `Recovery` |
+//! | `ownership` | the start, the lease and moves | `Start`, `Offer` |
+//! | `end` | sleep, disposal and every other end | `EmptyRoom`, `FirstUse`, `PendingEnd` |
 //!
 //! Futures of rare steps are boxed. A future is as large as its largest branch, and is copied on each call, so a large
 //! branch would slow down every message and enlarge every room.
 
 mod end;
+mod game;
 mod gate;
 mod hooks;
 mod input;
@@ -36,18 +37,13 @@ mod storage;
 
 use std::{
     any::Any,
-    collections::{BTreeMap, BTreeSet},
     pin::{Pin, pin},
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
 use futures_util::FutureExt;
-use tokio::{
-    sync::{mpsc, watch},
-    task::yield_now,
-    time::Instant,
-};
+use tokio::{sync::mpsc, task::yield_now, time::Instant};
 
 use super::{
     HostedRoom, RoomContext, RoomError, RoomHandle, SaveConfig, Way,
@@ -58,21 +54,16 @@ use super::{
     saves::Reason,
 };
 use crate::{
-    adapter::RunOrigin,
-    calls::{receipts::Receipts, reserved::REMOTE_REQUEST},
+    calls::reserved::REMOTE_REQUEST,
     connection::write_batch,
-    health::ProblemGuard,
     host::memory::{Counted, Stage},
-    model::{PlayerId, SeatId},
+    model::PlayerId,
     room::effect::Effect,
     util::{lifo_slot, log_limit::log_limited},
 };
-use end::{
-    empty_room::{EmptyRoom, WhenEmpty},
-    ended_room::EndedRoom,
-    pending_end::PendingEnd,
-};
-use gate::{Activity, Gate, view_health::ViewHealth};
+use end::{empty_room::WhenEmpty, ended_room::EndedRoom, pending_end::PendingEnd, unused::FirstUse};
+use game::Game;
+use gate::{Activity, Gate, failing_view::FailingView, requests::SentRequests};
 use hooks::{
     guard::{HookOf, guard_call},
     hook::Hook,
@@ -86,11 +77,15 @@ use input::{
     timers::{Timer, Timers},
 };
 use ownership::{
-    lease::{wait_for_abandon, wait_for_stop},
+    lease::{StopRequests, wait_for_abandon, wait_for_stop},
     move_in::FormerOwner,
 };
-use players::{desertion::Desertion, rollback::Rollback};
-use storage::{copying::Copying, record::Record};
+use players::{notices, rollback::Rollback, seats::Seats};
+use storage::{
+    copying::Copies,
+    record::{Record, send_update},
+    recovery::Recovery,
+};
 
 pub(crate) use end::disposal::unregister;
 pub(crate) use hooks::hook::HOOK_LIMIT;
@@ -113,74 +108,40 @@ const SNAPSHOT_KEPT: Duration = Duration::from_secs(10);
 pub(crate) struct RoomReceivers {
     pub(crate) mailbox: Mailbox,
     pub(crate) effects: mpsc::UnboundedReceiver<Effect>,
-    pub(crate) stop: watch::Receiver<Option<Stop>>,
+    pub(crate) stop: StopRequests,
 }
 
-/// A room and the state of its task.
+/// A room's task. Its parts decide; its own methods run hooks and wait, and pass the results between the parts.
 pub(crate) struct RoomActor {
-    /// The game's state and hooks.
-    room: Box<dyn HostedRoom>,
-    /// What hooks may use, including the state of saves, requests and the game's timers.
-    context: RoomContext,
+    game: Game,
     /// Leads to the [`RoomCore`], which other tasks read too.
     handle: RoomHandle,
-    /// The backend, the lease and all else that the rooms of this server share.
     env: Arc<Environment>,
     /// Commands and stop requests from outside, and effects from hooks and handles.
     receivers: RoomReceivers,
-    /// The deadlines of the loop, except those of `empty`.
     timers: Timers,
     /// Output that waits for the lease, a patch or a save.
     gate: Gate,
+    view: FailingView,
     /// Changes to the registry's record that are not stored yet.
     record: Record,
-    /// Seats that wait for their players.
-    absent: AbsentPlayers,
-    /// Whether and when the room ends or sleeps without players.
-    empty: EmptyRoom,
+    seats: Seats,
+    rollback: Rollback,
+    first_use: FirstUse,
     /// The restore or move in progress.
     transfer: Transfer,
-    /// `None` if this type makes no copies.
-    copying: Option<Box<Copying>>,
-    /// Calls to the registry and the hooks' futures. Their results return as items.
+    copies: Copies,
+    recovery: Recovery,
+    /// Calls to the registry, requests and the hooks' futures. Their results return as items.
     work: Background,
-    /// Tells other rooms which of their answers they may forget.
-    receipts: Receipts,
     /// The type's settings for saves and sleep, read once.
     saving: SaveConfig,
     /// `None` unless the room runs a script.
     script: Option<Scripted>,
-    /// Whether the shared view fails, and since when.
-    view_health: ViewHealth,
-    /// Lists a failing view in the server's status until it is dropped.
-    view_problem: Option<ProblemGuard>,
-    /// Whether `on_create` or `restore` has succeeded. Until then, `room` is only what its factory has returned.
-    has_state: bool,
-    /// Counts the room towards the server's memory from then on.
+    /// Counts the room towards the server's memory once it has a state.
     in_memory: Option<Counted>,
     /// Any step may set it. The loop takes it after the current item, and returns.
     ending: PendingEnd,
-}
-
-/// The seats of players that are not connected.
-#[derive(Default)]
-struct AbsentPlayers {
-    /// Each seat's grace period. In the registry these seats have no deadline, since one there cannot be extended.
-    away: BTreeMap<SeatId, Countdown>,
-    /// Seats of reconnecting players, while the registry verifies their session tokens.
-    returning: BTreeSet<SeatId>,
-    desertion: Desertion,
-    /// Pending rollback notifications; `Some` if the restored state may be older than the state that players last saw.
-    rollback: Option<Rollback>,
-    /// Whether the room has been repaired or restored from a backup, and has had no connected player since.
-    awaits_first_return: bool,
-}
-
-impl AbsentPlayers {
-    /// The grace period of each seat, except seats with a reconnect in progress.
-    fn grace_periods(&mut self) -> impl Iterator<Item = (&SeatId, &mut Countdown)> {
-        self.away.iter_mut().filter(|(seat, _)| !self.returning.contains(seat))
-    }
 }
 
 /// State of a restore or migration in progress.
@@ -196,8 +157,6 @@ struct Transfer {
     former_owner: Option<FormerOwner>,
     /// A migration that waits for background work to finish.
     postponed: Option<MoveOrder>,
-    /// What the room was restored from, and when. Only set on a backend that can lose data.
-    origin: Option<(RunOrigin, Instant)>,
 }
 
 /// The next input of the room's loop.
@@ -253,7 +212,7 @@ impl RoomActor {
         receivers: RoomReceivers,
         watched: Arc<WatchedRoom>,
     ) -> Self {
-        let core = handle.core();
+        let core = handle.core_arc();
         // `saving` is game code and may panic.
         let saving = guard_call(HookOf(handle.room_type(), "saving"), || room.hooks().saving()).unwrap_or_default();
         let saving = saving.of_kind(core.saved_type.kind());
@@ -262,23 +221,21 @@ impl RoomActor {
         }
         Self {
             timers: Timers::new(core.config.tick_rate, saving.snapshot_interval.unwrap_or(env.host.snapshot_interval)),
-            copying: Copying::new(&env, handle.core_arc(), saving),
+            copies: Copies::new(&env, core, saving),
+            recovery: Recovery::new(&env, core),
             gate: Gate::new(core, room.is_game()),
             record: Record { is_locked: core.is_locked(), ..Record::default() },
-            absent: AbsentPlayers::default(),
-            empty: EmptyRoom::new(WhenEmpty::new(core.config.auto_dispose, saving.sleep_after)),
+            rollback: Rollback::default(),
+            first_use: FirstUse::new(&env, core),
+            seats: Seats::new(&env, core, WhenEmpty::new(core.config.auto_dispose, saving.sleep_after)),
             transfer: Transfer::default(),
-            work: Background::new(RunningWork::new(watched, Arc::clone(&env))),
-            receipts: Receipts::default(),
+            work: Background::new(SentRequests::new(&env, core), RunningWork::new(watched, Arc::clone(&env))),
             script: env.host.script_types.get(handle.room_type()).map(Scripted::new),
-            view_health: ViewHealth::default(),
-            view_problem: None,
-            has_state: false,
+            view: FailingView::default(),
             in_memory: None,
             ending: PendingEnd::default(),
             saving,
-            room,
-            context,
+            game: Game::new(room, context, Arc::clone(&env)),
             handle,
             env,
             receivers,
@@ -304,7 +261,7 @@ impl RoomActor {
             *restarted_at = Instant::now();
             self.timers.keep_snapshot_for(SNAPSHOT_KEPT);
         }
-        self.start_game_timers();
+        self.timers.start_game_timers(&mut self.game.context);
         Box::pin(self.handle_undone_inputs()).await?;
         // Reuse one future: creating it on each iteration costs more than most hooks.
         let mut stop = self.receivers.stop.clone();
@@ -320,7 +277,7 @@ impl RoomActor {
                 backlog_since = None;
             }
             if let Some(order) = self.due_move() {
-                self.copy_soon();
+                self.copies.plan(&mut self.timers);
                 Box::pin(self.move_out(order)).await;
                 activity = Activity::Play;
                 continue;
@@ -331,7 +288,7 @@ impl RoomActor {
             }
             self.wait_for_lease().await?;
             self.gate.close();
-            activity = item.activity(self.context.hooks_begun);
+            activity = item.activity(self.game.context.hooks_begun);
             self.handle_item(item).await;
         }
     }
@@ -340,7 +297,7 @@ impl RoomActor {
     async fn finish(&mut self, stop: Stop) -> Result<Stop, Ended> {
         if stop == Stop::Park {
             if self.env.host.lost_rooms.is_outage.load(Ordering::Relaxed) {
-                self.note_waiting_state();
+                self.recovery.note_waiting_state(&self.game, self.record.is_locked);
             }
             // Refuse new commands, but handle those that were queued before the stop request.
             self.receivers.mailbox.close();
@@ -372,17 +329,18 @@ impl RoomActor {
                 break;
             }
         }
-        self.push_update();
+        if let Some(update) = self.record.next_update() {
+            self.work.push(send_update(&self.env, self.core().room_epoch(), update));
+        }
         Ok(())
     }
 
     async fn next(&mut self, stopped: Pin<&mut impl Future<Output = Stop>>) -> Item {
-        self.empty.plan(self.core().player_count() > 0, Instant::now);
-        self.timers.grace = self.absent.grace_periods().map(|(_, grace)| grace.earliest_end()).min();
-        self.plan_desertion();
-        let may_go_on = !self.context.saves.must_pause(Instant::now, || self.gate.held_bytes());
-        if self.context.timers.take_change() {
-            self.plan_game_timer();
+        self.seats.plan(&mut self.timers);
+        self.timers.unused = self.first_use.next_check();
+        let may_go_on = !self.game.context.saves.must_pause(Instant::now, || self.gate.held_bytes());
+        if self.game.context.timers.take_change() {
+            self.timers.plan_game_timer(&mut self.game.context);
         }
         if may_go_on && self.timers.overdue > 0 {
             return Item::Timer(Timer::Game);
@@ -400,8 +358,8 @@ impl RoomActor {
                 tokio::select! {
                     Some(effect) = effects.recv() => Item::Effect(effect),
                     Some(done) = self.work.next(), if !self.work.is_empty() => Item::Done(done),
-                    timer = self.timers.next(&self.empty), if may_go_on => Item::Timer(timer),
-                    (name, player) = self.context.silence_timers.next(), if may_go_on => Item::Silence(name, player),
+                    timer = self.timers.next(&self.seats.empty), if may_go_on => Item::Timer(timer),
+                    (name, player) = self.game.context.silence_timers.next(), if may_go_on => Item::Silence(name, player),
                     Some(command) = mailbox.recv(), if may_go_on => Item::Command(command),
                 }
             } => item,
@@ -410,7 +368,7 @@ impl RoomActor {
             self.timers.pause = paused_at.elapsed();
             self.timers.resume_after_pause();
         } else if matches!(item, Item::Timer(Timer::Game)) {
-            self.note_late_game_timer();
+            self.timers.note_late_game_timer();
         }
         if !matches!(item, Item::Timer(Timer::Tick)) {
             return item;
@@ -451,7 +409,7 @@ impl RoomActor {
             lifo_slot::wake_another_worker();
         }
         self.gate.ticked();
-        self.view_health.ticked();
+        self.view.health.ticked();
         self.call_hook(Hook::Tick(tick.dt.as_secs_f32())).await;
         let took = self.timers.ticks.end(Instant::now());
         self.core().stats.lock().tick_ms = Some(took.as_secs_f64() * 1000.0);
@@ -474,7 +432,7 @@ impl RoomActor {
             ) | Item::Done(Done::Written(..))
         );
         if !runs_no_hook {
-            self.copy_soon();
+            self.copies.plan(&mut self.timers);
         }
         // Flush the batched socket writes now, because handling the item may be slow. Skip the flush if the item is a
         // player's message, which is likely to add more writes to the batch.
@@ -483,7 +441,7 @@ impl RoomActor {
         } else {
             write_batch::write();
         }
-        if item.may_begin_hook() && self.needs_copy_before_hook() {
+        if item.may_begin_hook() && self.copies.is_due_before_hook(&self.game.context, &self.timers) {
             Box::pin(self.copy_before_hook()).await;
             if self.ending.is_set() {
                 if let Item::Command(RoomCommand::Message { player_id, message }) = item {
@@ -499,19 +457,21 @@ impl RoomActor {
             Item::Done(done) => Box::pin(self.handle_done(done)).await,
             Item::Timer(Timer::Tick) => self.tick().await,
             Item::Timer(Timer::Snapshot) => {
-                self.context.expire_requests();
-                self.send_receipts();
-                Box::pin(self.perform(self.context.saves.interval_passed())).await;
+                self.game.context.expire_requests();
+                self.work.requests.send_receipts(&self.game.context);
+                Box::pin(self.perform(self.game.context.saves.interval_passed())).await;
                 let bytes = self.core().stats.lock().state_bytes;
                 self.timers.group_snapshots(&self.env.host.snapshot_groups, bytes.unwrap_or(usize::MAX));
             }
-            Item::Timer(Timer::EarlySnapshot) => Box::pin(self.perform(self.context.saves.interval_passed())).await,
+            Item::Timer(Timer::EarlySnapshot) => {
+                Box::pin(self.perform(self.game.context.saves.interval_passed())).await
+            }
             Item::Timer(Timer::Game) => Box::pin(self.fire_game_timer()).await,
             Item::Timer(Timer::Sleep) => Box::pin(self.try_to_sleep()).await,
             Item::Timer(Timer::Unused) => Box::pin(self.remove_if_unused()).await,
             Item::Timer(Timer::Copy) => self.copy().await,
             Item::Timer(Timer::Grace) => Box::pin(self.remove_expired()).await,
-            Item::Timer(Timer::Deserted) => Box::pin(self.mark_deserted()).await,
+            Item::Timer(Timer::Deserted) => Box::pin(self.seats.mark_deserted()).await,
             Item::Timer(Timer::Acknowledge) => {
                 self.timers.acknowledge = None;
                 self.gate.inputs.is_overdue = true;
@@ -519,19 +479,27 @@ impl RoomActor {
             Item::Timer(Timer::Vacancy) => self.ask_vacancy(),
             // These timers only wake the loop, which sends due patches and messages after every item.
             Item::Timer(Timer::Patch | Timer::Flush) => {}
-            Item::Silence(name, player_id) => Box::pin(self.fire_silence_timer(&name, player_id)).await,
+            Item::Silence(name, player_id) => {
+                if self.core().player(&player_id).is_some() {
+                    Box::pin(self.call_hook(Hook::Timer(&name, player_id.as_str().into()))).await;
+                }
+            }
             Item::Command(command) => self.handle_command(command).await,
         }
     }
 
     async fn handle_done(&mut self, done: Done) {
         match done {
-            Done::Updated { update, answer } => self.updated(update, answer),
+            Done::Updated { update, answer } => match self.record.updated(update, answer) {
+                Ok(()) => {}
+                Err(error) if is_loss(&error) => self.ending.set(Ended::Lost(error.to_string())),
+                Err(error) => log_limited!(error, room = %self.core().room_id, %error, "the room's update was refused"),
+            },
             Done::Written(reason, answer) => {
-                let steps = self.context.saves.written(reason, answer);
+                let steps = self.game.context.saves.written(reason, answer);
                 self.perform(steps).await;
                 if reason == Reason::Periodic {
-                    self.send_receipts();
+                    self.work.requests.send_receipts(&self.game.context);
                 }
             }
             Done::Checked(checked) => self.finish_admission(*checked).await,
@@ -543,14 +511,23 @@ impl RoomActor {
                 self.handle.disconnected(&player_id, connection.id());
             }
             Done::Closed { .. } => {}
-            Done::Vacant(answer) => self.vacant(&answer),
+            Done::Vacant(answer) => {
+                let is_unneeded = self.core().player_count() == 0 && !self.game.context.has_open_requests();
+                if let Some(ended) = self.record.vacant(&answer, is_unneeded) {
+                    self.ending.set(ended);
+                }
+            }
             Done::Worked(output) => {
                 let WorkOutput { outcome, mut progress } = *output;
-                self.context.blame.set_cause(progress.cause.take());
+                self.game.context.blame.set_cause(progress.cause.take());
                 progress.finish();
                 self.work_done(outcome).await;
             }
-            Done::Answered(open, asked) => self.answered(*open, asked).await,
+            Done::Answered(open, asked) => {
+                self.work.requests.receipts.closed(&open.request, &asked, self.game.context.saves.version());
+                self.game.context.blame.set_cause(None);
+                self.work_done(Ok(self.game.context.close_request(*open, asked.outcome))).await;
+            }
         }
     }
 
@@ -583,19 +560,19 @@ impl RoomActor {
                 if let Some(player) = self.core().player(&player_id) {
                     self.handle_input(player, &mut message).await;
                 }
-                self.gate.inputs.report_after(self.context.saves.inputs(), message.set_handled());
+                self.gate.inputs.report_after(self.game.context.saves.inputs(), message.set_handled());
             }
             RoomCommand::Forwarded(item) => Box::pin(self.handle_forwarded(item)).await,
             RoomCommand::Remote { message_type, data, .. }
-                if message_type == REMOTE_REQUEST && !self.room.is_game() =>
+                if message_type == REMOTE_REQUEST && !self.game.room.is_game() =>
             {
-                self.context.reject_remote_request(data);
+                self.game.context.reject_remote_request(data);
             }
             RoomCommand::Remote { message_type, data, player_id } => {
-                if self.empty.awaits_first_use() {
-                    Box::pin(self.note_first_message()).await;
+                if self.first_use.is_awaited() {
+                    Box::pin(self.first_use.note_first_message(&mut self.receivers.stop)).await;
                 }
-                self.empty.linger(Instant::now());
+                self.seats.empty.linger(Instant::now());
                 self.call_hook(Hook::RemoteMessage(&message_type, data, player_id.as_ref())).await;
             }
             RoomCommand::Settle { done } => self.gate.settle(done),
@@ -618,7 +595,7 @@ impl RoomActor {
 
     /// Whether the room has moved, fallen asleep or been lost.
     fn has_left(&mut self) -> bool {
-        if let Some(reason) = self.context.loss.take() {
+        if let Some(reason) = self.game.context.loss.take() {
             self.ending.set(Ended::Lost(reason));
         }
         self.ending.has_left()
@@ -627,15 +604,15 @@ impl RoomActor {
     async fn apply_effect(&mut self, effect: Effect) {
         match effect {
             Effect::Remove { player_id, reason } => {
-                self.kick_spectator(&player_id, &reason);
+                notices::kick_spectator(self.core(), &player_id, &reason);
                 Box::pin(self.kick_with_ending(&player_id, &reason)).await;
             }
             Effect::Dispose { reason } => self.ending.set(Ended::Disposed(reason)),
-            Effect::Save => self.context.saves.request(),
+            Effect::Save => self.game.context.saves.request(),
             Effect::Report(_, error) => self.check(Err(error)).await,
             Effect::SaveAgain => Box::pin(self.save_again()).await,
-            Effect::Copy => self.copy_soon(),
-            Effect::Inspect(reply) => _ = reply.send(self.next_snapshot()),
+            Effect::Copy => self.copies.plan(&mut self.timers),
+            Effect::Inspect(reply) => _ = reply.send(self.game.next_snapshot()),
             output => self.gate.add(output),
         }
     }

@@ -13,12 +13,13 @@ use crate::{
     model::RoomUpdate,
     room::{
         actor::{
-            RoomActor, Stop,
+            Done, RoomActor, Stop,
             input::command::Vacancy,
-            ownership::{begin::MOVE_GRACE, move_in::park_failed},
+            ownership::move_in::park_failed,
+            players::seats::MOVE_GRACE,
             storage::{
                 record::{is_vacant, merged},
-                saving::LAST_MAX,
+                snapshots::LAST_MAX,
             },
             wait_for_stop,
         },
@@ -38,31 +39,31 @@ impl RoomActor {
         // Discard the failed hook's output along with its state.
         while self.receivers.effects.try_recv().is_ok() {}
         self.gate.drop_last_hook();
-        self.withdraw_copy();
+        self.copies.withdraw();
         self.finish_writing().await;
         // A slow write may still store calls of services, so `void_copies` must not replace its snapshot.
-        while self.context.saves.is_writing() && !self.context.with_calls(|calls| calls.is_empty()) {
+        while self.game.context.saves.is_writing() && !self.game.context.with_calls(|calls| calls.is_empty()) {
             if let Err(ended) = self.wait_for_lease().await {
                 return ended;
             }
             self.finish_writing().await;
         }
-        self.context.with_calls(PendingCalls::roll_back);
+        self.game.context.with_calls(PendingCalls::roll_back);
         self.gate.drop_held();
         self.core().lock(self.record.is_locked);
-        let safe_inputs = self.context.saves.safe_inputs();
-        let mut copy = self.context.saves.take_copy();
-        let stored = self.context.saves.stored_version();
-        if self.is_unused().await || (stored.is_none() && !self.store_copy(copy.take().as_ref()).await) {
+        let safe_inputs = self.game.context.saves.safe_inputs();
+        let mut copy = self.game.context.saves.take_copy();
+        let stored = self.game.context.saves.stored_version();
+        if self.is_unused().await || (stored.is_none() && !self.game.store_copy(copy.take().as_ref()).await) {
             return Ended::Disposed(reason);
         }
-        let voiding = match self.void_copies().await {
+        let voiding = match self.game.void_copies(&mut self.receivers.stop).await {
             Ok(voiding) => voiding,
             Err(ended) => return ended,
         };
-        let Some(Verdict { pause, is_spoiled }) = self.charge_panic() else {
+        let Some(Verdict { pause, is_spoiled }) = self.game.charge_panic(self.transfer.retry) else {
             // Without a sender, the state itself is the likely cause.
-            self.store_copy(copy.as_ref().filter(|_| self.context.blame.cause().is_some())).await;
+            self.game.store_copy(copy.as_ref().filter(|_| self.game.context.blame.cause().is_some())).await;
             let reason = format!("it has failed too often: {reason}");
             return match park_failed(&self.env, self.core(), reason.clone(), true).await {
                 Ended::Parked => Ended::GivenUp(reason),
@@ -70,9 +71,9 @@ impl RoomActor {
             };
         };
         copy.take_if(|_| is_spoiled);
-        let safe_inputs = if is_spoiled { self.context.saves.stored_inputs() } else { safe_inputs };
+        let safe_inputs = if is_spoiled { self.game.context.saves.stored_inputs() } else { safe_inputs };
         // If a view or a save has panicked, any of the hooks before it may be the cause.
-        let may_repeat = !is_spoiled && self.context.blame.has_hook_panicked();
+        let may_repeat = !is_spoiled && self.game.context.blame.has_hook_panicked();
         let after_version = voiding.map(|id| id.version).or(stored);
         let undone = Undone { messages: self.gate.inputs.undo(safe_inputs, may_repeat), after_version };
         self.env.restarts.keep_inputs(&self.core().room_id, &self.core().players(), undone);
@@ -80,7 +81,7 @@ impl RoomActor {
             self.env.restarts.keep_copy(self.core().room_epoch(), snapshot_version, content);
         }
         if let Some((content, follows)) = copy.clone().zip(voiding) {
-            self.send_kept_copy(content, follows);
+            self.copies.send_kept(content, follows);
         }
         let stop = tokio::select! {
             biased;
@@ -89,7 +90,7 @@ impl RoomActor {
         };
         match stop {
             Some(Stop::Park) => {
-                self.store_copy(copy.as_ref()).await;
+                self.game.store_copy(copy.as_ref()).await;
                 return self.release_ownership().await;
             }
             Some(stop) => return stop.into(),
@@ -106,16 +107,17 @@ impl RoomActor {
         for player in self.core().players() {
             // Mark the seat as away, so that the seat can expire. Otherwise the seat would stay taken forever if the
             // player is not in the snapshot and never reconnects.
-            self.release(player.seat_id(), away_ms);
+            self.seats.release(player.seat_id(), away_ms);
         }
-        self.release_applicants();
+        self.seats.release_applicants();
         Ended::Panicked(reason)
     }
 
     /// Whether the room is empty and would soon have been disposed of anyway.
     async fn is_unused(&mut self) -> bool {
-        let is_kept = !self.empty.ends_when_vacant() || self.empty.waits_until(&self.env.host.lease).is_some();
-        if is_kept || self.context.has_open_requests() || self.core().player_count() > 0 {
+        let is_kept =
+            !self.seats.empty.ends_when_vacant() || self.seats.empty.waits_until(&self.env.host.lease).is_some();
+        if is_kept || self.game.context.has_open_requests() || self.core().player_count() > 0 {
             return false;
         }
         matches!(is_vacant(&self.env, self.handle.core()).await, Ok(Vacancy::Free))
@@ -125,8 +127,10 @@ impl RoomActor {
     /// dropped.
     async fn finish_writing(&mut self) {
         let deadline = Instant::now() + LAST_MAX;
-        while self.context.saves.is_writing() {
-            let Some(mut steps) = self.next_write(deadline).await else { return };
+        while self.game.context.saves.is_writing() {
+            let Ok(Some(done)) = timeout_at(deadline, self.work.next_internal()).await else { return };
+            let Done::Written(reason, answer) = done else { continue };
+            let mut steps = self.game.context.saves.written(reason, answer);
             steps.retain(|step| matches!(step, Step::Release) && self.env.host.lease.may_act());
             self.perform(steps).await;
         }

@@ -10,11 +10,10 @@ use crate::{
     calls::services::PendingCall,
     room::{
         Effect, Player, RoomError,
-        actor::{Hook, Purpose, RoomActor, is_loss, wait_for_abandon},
+        actor::{Hook, Purpose, RoomActor, is_loss, players::notices, wait_for_abandon},
         core::{Ended, RoomCore},
         endings::Endings,
         environment::Environment,
-        output::packets::left_message,
     },
     util::log_limit::log_limited,
 };
@@ -26,7 +25,7 @@ impl RoomActor {
         self.wait_for_lease().await?;
         self.collect_last_output();
         let mut pauses = Pauses::default();
-        let mut is_saved = self.context.has_saved_end && !self.gate.is_holding();
+        let mut is_saved = self.game.context.has_saved_end && !self.gate.is_holding();
         // Save the room, because a save succeeds only if this server is still the owner. Unregistering is no proof of
         // ownership: that call also succeeds if another server has taken over the room and ended it.
         while self.gate.is_holding() && self.core().has_started() {
@@ -35,7 +34,8 @@ impl RoomActor {
                 Err(RoomError::Save(error)) if error.is_temporary() => {}
                 // Proceed even if the state cannot be saved: a removed room is never restored.
                 outcome => {
-                    is_saved = outcome.is_ok() && self.room.is_game() && self.context.disposal.get().is_some();
+                    is_saved =
+                        outcome.is_ok() && self.game.room.is_game() && self.game.context.disposal.get().is_some();
                     break;
                 }
             }
@@ -54,10 +54,10 @@ impl RoomActor {
         self.queue_output();
         if players.is_empty() {
             // The removal leaves a mark only if the room has seats.
-            self.mark_pending_endings().await;
+            self.seats.mark_pending_endings().await;
         }
         let mut endings = self.take_endings(&players, reason).await;
-        self.tell_players(reason, false);
+        notices::tell_players(self.core(), reason, false);
         let saved_batches = is_saved.then(|| self.gate.hold_apart());
         self.call_last_hooks(reason).await;
         self.collect_last_output();
@@ -68,27 +68,27 @@ impl RoomActor {
         }
         if let Some(batches) = saved_batches {
             if !is_owner {
-                return self.send_to_next_owner(&players);
+                return notices::send_to_next_owner(self.core(), &players);
             }
             self.release_saved_end(batches, &players, endings.take()).await;
         }
-        let calls = self.context.with_calls(|calls| calls.unstored());
-        self.wait_for_recorded_entry().await;
+        let calls = self.game.context.with_calls(|calls| calls.unstored());
+        self.first_use.wait_for_recorded_entry().await;
         let is_removed = unregister_with(&self.env, self.core(), reason, &calls).await;
         if is_removed {
             self.env.restarts.forget(&self.core().room_id);
         }
-        self.return_messages_if_unused();
+        self.first_use.return_messages_if_unused();
         if is_removed && (!self.gate.is_holding() || self.is_still_owner().await) {
             while self.gate.is_holding() {
                 self.release_batch();
             }
-            self.send_last_receipts();
+            self.work.requests.send_last_receipts();
             if let Some(endings) = endings {
                 endings.keep(&self.env, self.core());
             }
         } else if self.gate.is_holding() && !is_saved {
-            self.send_to_next_owner(&players);
+            notices::send_to_next_owner(self.core(), &players);
         }
     }
 
@@ -106,22 +106,14 @@ impl RoomActor {
         self.core().pending_endings.wait().await;
     }
 
-    fn send_to_next_owner(&self, players: &[Player]) {
-        let lost = left_message(&self.core().room_id, "the room has another owner", true);
-        for connection in players.iter().filter_map(Player::connection) {
-            connection.send(lost.clone());
-        }
-    }
-
     /// Calls `on_leave` for each player, then `on_dispose`. If an `on_leave` times out, skips the remaining players.
     async fn call_last_hooks(&mut self, reason: &str) {
         for player in self.core().players() {
-            self.core().remove(player.id());
-            self.env.sessions.remove(player.id(), self.core());
+            self.seats.unseat(player.id());
             match self.run_hook(Hook::Leave(&player, reason)).await {
                 None => return,
                 Some(Err(error)) if error.is_fatal() => {
-                    self.report_panic(&error);
+                    self.game.report_panic(&error);
                     if matches!(error, RoomError::TimedOut { .. }) {
                         break;
                     }
@@ -131,7 +123,7 @@ impl RoomActor {
         }
         if let Some(Err(error)) = self.run_hook(Hook::Dispose).await {
             if error.is_fatal() {
-                self.report_panic(&error);
+                self.game.report_panic(&error);
             }
             // Ignore the result of `on_error`: the room ends in any case.
             self.run_hook(Hook::Error(&error)).await;
@@ -142,14 +134,14 @@ impl RoomActor {
     fn collect_last_output(&mut self) {
         while let Ok(effect) = self.receivers.effects.try_recv() {
             match effect {
-                Effect::Save => self.context.saves.request(),
+                Effect::Save => self.game.context.saves.request(),
                 Effect::Report(_, error) => {
                     log_limited!(warn, room = %self.core().room_id, %error, "a room's last hooks failed");
                 }
                 other => self.gate.add(other),
             }
         }
-        if self.context.saves.take_request() {
+        if self.game.context.saves.take_request() {
             self.gate.hold();
         }
     }

@@ -3,16 +3,15 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
 use crate::{host::lease_deadline::LeaseDeadline, room::actor::Countdown};
 
 /// The minimum time that a woken room stays awake, and the interval for checking whether it is idle.
-pub(super) const LINGER: Duration = Duration::from_millis(500);
+pub(crate) const LINGER: Duration = Duration::from_millis(500);
 
 /// What a room does once it has no players.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::room::actor) enum WhenEmpty {
+pub(crate) enum WhenEmpty {
     End,
     Stay,
     /// Falls asleep after this time.
@@ -20,27 +19,14 @@ pub(in crate::room::actor) enum WhenEmpty {
 }
 
 impl WhenEmpty {
-    pub(in crate::room::actor) fn new(auto_dispose: bool, sleep_after: Option<Duration>) -> Self {
+    pub(crate) fn new(auto_dispose: bool, sleep_after: Option<Duration>) -> Self {
         sleep_after.map_or(if auto_dispose { Self::End } else { Self::Stay }, Self::Sleep)
     }
 }
 
-/// A room that a join has created is removed if nobody uses it.
-#[derive(Debug, Clone)]
-enum FirstUse {
-    /// The room has been used, or ends anyway when it is empty.
-    NotAwaited,
-    /// Holds the time until the next check.
-    Awaited(Countdown),
-    /// A player has entered. The token is cancelled once the registry knows that.
-    Entered(CancellationToken),
-    /// The room ends for that reason.
-    Missed,
-}
-
 /// The policy and the timers of a room without players.
 #[derive(Debug)]
-pub(in crate::room::actor) struct EmptyRoom {
+pub(crate) struct EmptyRoom {
     policy: WhenEmpty,
     /// Keeps the room without a time limit.
     awaits_first_player: bool,
@@ -50,21 +36,19 @@ pub(in crate::room::actor) struct EmptyRoom {
     vacancy_check: Option<Instant>,
     /// When the room may fall asleep.
     sleep_check: Option<Instant>,
-    first_use: FirstUse,
 }
 
 impl EmptyRoom {
-    pub(in crate::room::actor) fn new(policy: WhenEmpty) -> Self {
-        let first_use = FirstUse::NotAwaited;
-        Self { policy, awaits_first_player: false, wait: None, vacancy_check: None, sleep_check: None, first_use }
+    pub(crate) fn new(policy: WhenEmpty) -> Self {
+        Self { policy, awaits_first_player: false, wait: None, vacancy_check: None, sleep_check: None }
     }
 
-    pub(super) fn policy(&self) -> WhenEmpty {
+    pub(crate) fn policy(&self) -> WhenEmpty {
         self.policy
     }
 
     /// Starts and cancels timers. Call before each iteration of the room's loop.
-    pub(in crate::room::actor) fn plan(&mut self, has_players: bool, now: impl FnOnce() -> Instant) {
+    pub(crate) fn plan(&mut self, has_players: bool, now: impl FnOnce() -> Instant) {
         if has_players || !self.ends_when_vacant() {
             self.vacancy_check = None;
         }
@@ -78,42 +62,42 @@ impl EmptyRoom {
 
 /// The end of a room whose seats are all free.
 impl EmptyRoom {
-    pub(super) fn ends_when_vacant(&self) -> bool {
+    pub(crate) fn ends_when_vacant(&self) -> bool {
         self.policy == WhenEmpty::End && !self.awaits_first_player
     }
 
-    pub(in crate::room::actor) fn keep_for_first_player(&mut self) {
+    pub(crate) fn keep_for_first_player(&mut self) {
         self.awaits_first_player = true;
     }
 
-    pub(in crate::room::actor) fn keep_during(&mut self, wait: Countdown) {
+    pub(crate) fn keep_during(&mut self, wait: Countdown) {
         // A kick in the restore hook has scheduled the check too early.
         self.vacancy_check = None;
         self.wait = Some(wait);
     }
 
-    pub(super) fn player_entered(&mut self) {
+    pub(crate) fn player_entered(&mut self) {
         self.awaits_first_player = false;
         self.wait = None;
     }
 
     /// Returns the earliest end of the wait for players, unless that is over.
-    pub(super) fn waits_until(&mut self, lease: &LeaseDeadline) -> Option<Instant> {
+    pub(crate) fn waits_until(&mut self, lease: &LeaseDeadline) -> Option<Instant> {
         self.wait.take_if(|wait| wait.is_over(lease));
         self.wait.as_ref().map(Countdown::earliest_end)
     }
 
-    pub(in crate::room::actor) fn vacancy_check(&self) -> Option<Instant> {
+    pub(crate) fn vacancy_check(&self) -> Option<Instant> {
         self.vacancy_check
     }
 
-    pub(in crate::room::actor) fn schedule_vacancy_check(&mut self, now: Instant, lease: &LeaseDeadline) {
+    pub(crate) fn schedule_vacancy_check(&mut self, now: Instant, lease: &LeaseDeadline) {
         let due = self.waits_until(lease).unwrap_or(now);
         self.vacancy_check.get_or_insert(due);
     }
 
     /// Schedules the next check, and returns whether this one is due.
-    pub(in crate::room::actor) fn begin_vacancy_check(&mut self, retry_at: Instant, lease: &LeaseDeadline) -> bool {
+    pub(crate) fn begin_vacancy_check(&mut self, retry_at: Instant, lease: &LeaseDeadline) -> bool {
         let end_of_wait = self.waits_until(lease);
         self.vacancy_check = Some(end_of_wait.unwrap_or(retry_at));
         end_of_wait.is_none()
@@ -122,63 +106,24 @@ impl EmptyRoom {
 
 /// Sleep.
 impl EmptyRoom {
-    pub(in crate::room::actor) fn sleep_check(&self) -> Option<Instant> {
+    pub(crate) fn sleep_check(&self) -> Option<Instant> {
         self.sleep_check
     }
 
     /// Keeps the room awake for at least [`LINGER`]. A room that was restored without players then falls asleep.
-    pub(in crate::room::actor) fn linger(&mut self, now: Instant) {
+    pub(crate) fn linger(&mut self, now: Instant) {
         if matches!(self.policy, WhenEmpty::Sleep(_)) {
             self.sleep_check = self.sleep_check.max(Some(now + LINGER));
         }
     }
 
-    pub(super) fn retry_sleep_at(&mut self, time: Instant) {
+    pub(crate) fn retry_sleep_at(&mut self, time: Instant) {
         self.sleep_check = Some(time);
     }
 
     /// Makes the next [`plan`](Self::plan) start the whole wait again.
-    pub(super) fn restart_sleep_timer(&mut self) {
+    pub(crate) fn restart_sleep_timer(&mut self) {
         self.sleep_check = None;
-    }
-}
-
-/// The first use.
-impl EmptyRoom {
-    pub(in crate::room::actor) fn use_check(&self) -> Option<Instant> {
-        if let FirstUse::Awaited(wait) = &self.first_use { Some(wait.earliest_end()) } else { None }
-    }
-
-    pub(super) fn await_first_use(&mut self, wait: Countdown) {
-        self.first_use = FirstUse::Awaited(wait);
-    }
-
-    pub(in crate::room::actor) fn awaits_first_use(&self) -> bool {
-        matches!(self.first_use, FirstUse::Awaited(_))
-    }
-
-    pub(super) fn is_use_check_due(&mut self, lease: &LeaseDeadline) -> bool {
-        if let FirstUse::Awaited(wait) = &mut self.first_use { wait.is_over(lease) } else { false }
-    }
-
-    pub(super) fn set_used(&mut self) {
-        self.first_use = FirstUse::NotAwaited;
-    }
-
-    pub(super) fn set_entered(&mut self, recorded: CancellationToken) {
-        self.first_use = FirstUse::Entered(recorded);
-    }
-
-    pub(super) fn recorded_entry(&self) -> Option<CancellationToken> {
-        if let FirstUse::Entered(recorded) = &self.first_use { Some(recorded.clone()) } else { None }
-    }
-
-    pub(super) fn end_unused(&mut self) {
-        self.first_use = FirstUse::Missed;
-    }
-
-    pub(super) fn has_ended_unused(&self) -> bool {
-        matches!(self.first_use, FirstUse::Missed)
     }
 }
 

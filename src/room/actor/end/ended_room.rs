@@ -8,9 +8,10 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::{
     room::{
-        Effect, HostedRoom, RoomContext,
+        Effect,
         actor::{
             RoomActor,
+            game::Game,
             gate::{requests::ask_in_background, room_messages::RoomMessages},
             hooks::{
                 guard::{HookOf, guard_call},
@@ -18,15 +19,12 @@ use crate::{
             },
         },
         core::Ended,
-        environment::Environment,
     },
     util::{log_limit::log_limited, task::spawn},
 };
 
 pub(crate) struct EndedRoom {
-    room: Box<dyn HostedRoom>,
-    context: RoomContext,
-    env: Arc<Environment>,
+    game: Game,
     effects: UnboundedReceiver<Effect>,
     work: RunningWork,
     room_messages: RoomMessages,
@@ -46,9 +44,7 @@ impl RoomActor {
         while self.receivers.effects.try_recv().is_ok() {}
         Some(Box::new(EndedRoom {
             is_removed: matches!(ended, Ended::Disposed(_)) && !self.gate.is_holding(),
-            room: self.room,
-            context: self.context,
-            env: self.env,
+            game: self.game,
             effects: self.receivers.effects,
             work: self.work.of_hooks,
             room_messages: self.gate.room_messages,
@@ -62,19 +58,20 @@ impl EndedRoom {
         while let Some(output) = self.work.next().await {
             tokio::select! {
                 biased;
-                () = work_expired(&self.env, &self.context.core) => return,
-                () = self.env.host.lease.renewed() => {}
+                () = work_expired(&self.game.env, &self.game.core) => return,
+                () = self.game.env.host.lease.renewed() => {}
             }
             self.call_closure(*output);
         }
     }
 
     fn call_closure(&mut self, WorkOutput { outcome, mut progress }: WorkOutput) {
-        let core = Arc::clone(&self.context.core);
+        let core = Arc::clone(&self.game.core);
         let hook = HookOf(&core.room_type, "on_work_done");
-        self.context.blame.set_cause(progress.cause.take());
-        let called = outcome.and_then(|output| guard_call(hook, || self.room.on_work_done(&mut self.context, output))?);
-        _ = self.context.blame.hook_ended(hook.1, &called);
+        self.game.context.blame.set_cause(progress.cause.take());
+        let called = outcome
+            .and_then(|output| guard_call(hook, || self.game.room.on_work_done(&mut self.game.context, output))?);
+        _ = self.game.context.blame.hook_ended(hook.1, &called);
         let effects = std::iter::from_fn(|| self.effects.try_recv().ok()).collect();
         match called {
             Ok(()) => {
@@ -86,18 +83,18 @@ impl EndedRoom {
     }
 
     fn apply(&mut self, effects: Vec<Effect>) {
-        let core = &self.context.core;
+        let core = &self.game.core;
         for effect in Effect::after_end(effects, self.is_removed) {
             match effect {
                 Effect::Work(work) => self.work.start(work),
                 Effect::SendToRoom(message) => self.room_messages.send(vec![message], &core.effects),
                 Effect::Request(open) => {
                     open.release();
-                    let asking = ask_in_background(&self.env, core, &open);
+                    let asking = ask_in_background(&self.game.env, core, &open);
                     // Keep `open` until the answer, because a player's leave may wait for it.
                     spawn(async move { drop((asking.await, open)) });
                 }
-                Effect::Answer(answer) => self.env.calls.peers.answer(answer),
+                Effect::Answer(answer) => self.game.env.calls.peers.answer(answer),
                 _ => {}
             }
         }

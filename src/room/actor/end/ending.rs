@@ -2,22 +2,20 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{disposal::unregister, ended_room::EndedRoom};
+use super::{disposal::unregister, ended_room::EndedRoom, lost_room::notify_players_of_loss};
 use crate::{
     adapter::{AdapterError, retry},
-    model::{RoomState, RoomUpdate},
     room::{
         RoomError,
-        actor::{RoomActor, is_loss, leave_to_others},
+        actor::{RoomActor, is_loss, leave_to_others, ownership::move_out::forward_to_new_owner, players::notices},
         core::Ended,
-        output::packets::left_message,
     },
     util::log_limit::log_limited,
 };
 
 impl RoomActor {
     /// Ends the room on this server. Depending on `ended`, also unregisters or parks the room before returning.
-    pub(in crate::room::actor) async fn end(mut self, ended: Ended) -> Option<Box<EndedRoom>> {
+    pub(crate) async fn end(mut self, ended: Ended) -> Option<Box<EndedRoom>> {
         self.core().is_closing.store(true, Ordering::Release);
         if self.core().ended.get().is_some() {
             // The room was ended from outside while a hook blocked this task.
@@ -29,17 +27,19 @@ impl RoomActor {
             self.gate.drop_messages();
         }
         if matches!(ended, Ended::Panicked(_)) && !self.transfer.is_restoring {
-            let answers = self.context.fail_requests_after_panic();
-            self.send_requests_and_answers(Vec::new(), answers);
+            let answers = self.game.context.fail_requests_after_panic();
+            self.work.requests.send(Vec::new(), answers);
         }
         if matches!(ended, Ended::Parked | Ended::Panicked(_)) {
-            self.mark_pending_endings().await;
+            self.seats.mark_pending_endings().await;
         }
         let has_panicked = matches!(ended, Ended::Panicked(_));
         let mut ended = match ended {
             Ended::Parked => self.park().await,
             // Restoring from a copy failed. Restart the room, this time from its snapshot.
-            Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring && self.is_from_copy() => {
+            Ended::Failed(reason) | Ended::Panicked(reason)
+                if self.transfer.is_restoring && self.copies.is_on_trial() =>
+            {
                 log_limited!(warn, room = %self.core().room_id, reason, "a room's copy cannot be restored: it goes on from its snapshot");
                 self.env.restarts.drop_copy(&self.core().room_id);
                 Ended::Panicked(reason)
@@ -53,7 +53,7 @@ impl RoomActor {
         };
         if has_panicked
             && matches!(ended, Ended::Disposed(_))
-            && let Some(mut log) = self.context.recent().lock()
+            && let Some(mut log) = self.game.context.recent().lock()
         {
             // The endings must not have the messages of the hook that has failed.
             log.drop_all();
@@ -66,15 +66,15 @@ impl RoomActor {
                 Err(lost) => ended = lost,
             }
         }
-        self.end_copying(&ended);
+        self.copies.end(&ended);
         if matches!(ended, Ended::Lost(_)) {
-            Box::pin(self.recover_if_forgotten()).await;
+            Box::pin(self.recovery.recover_if_forgotten(&mut self.game, self.record.is_locked)).await;
         }
         if !matches!(ended, Ended::Disposed(_)) {
             // Drop unsaved output: the next owner will not have the state that produced it.
             self.gate.drop_held();
             // No further state patch will be sent, so release the messages that wait for a patch.
-            self.release_events();
+            self.gate.release_events();
         }
         tracing::debug!(room = %self.core().room_id, %ended, "a room has ended here");
         self.env.tally.ended(self.core(), &ended);
@@ -83,32 +83,38 @@ impl RoomActor {
         match &ended {
             Ended::Disposed(reason) => self.dispose(reason, is_saved).await,
             Ended::Failed(reason) => {
-                self.tell_players(reason, false);
-                self.wait_for_recorded_entry().await;
+                notices::tell_players(self.core(), reason, false);
+                self.first_use.wait_for_recorded_entry().await;
                 unregister(&self.env, self.core(), reason).await;
             }
-            Ended::Moved(owner) => self.forward_to_new_owner(owner).await,
-            Ended::Panicked(_) => self.tell_players("the room starts again from its last saved state", true),
-            Ended::GivenUp(_) => self.tell_players("the room has failed too often", false),
-            Ended::Parked => self.tell_players("the room waits for another server", true),
+            Ended::Moved(owner) => {
+                forward_to_new_owner(&self.env, self.handle.core(), &self.receivers.mailbox, owner).await
+            }
+            Ended::Panicked(_) => {
+                notices::tell_players(self.core(), "the room starts again from its last saved state", true)
+            }
+            Ended::GivenUp(_) => notices::tell_players(self.core(), "the room has failed too often", false),
+            Ended::Parked => notices::tell_players(self.core(), "the room waits for another server", true),
             Ended::Asleep => {}
             Ended::Lost(reason) => {
                 // Drop the last hook's messages: this server was no longer the owner.
                 self.gate.drop_messages();
-                self.notify_players_of_loss(reason);
+                notify_players_of_loss(&self.env, self.core(), reason);
             }
         }
-        self.dismiss_spectators(&ended);
+        notices::dismiss_spectators(self.core(), &ended);
         self.receivers.mailbox.return_messages(&self.env, self.handle.core()).await;
-        self.forget_players();
+        for player in self.core().players() {
+            self.seats.unseat(player.id());
+        }
         self.into_ended(&ended)
     }
 
     /// Saves the room and releases ownership.
     async fn park(&mut self) -> Ended {
-        if !self.core().has_started() && self.context.is_after_panic {
-            let copy = self.context.saves.take_copy();
-            self.store_copy(copy.as_ref()).await;
+        if !self.core().has_started() && self.game.context.is_after_panic {
+            let copy = self.game.context.saves.take_copy();
+            self.game.store_copy(copy.as_ref()).await;
         }
         // Do not save a room that never started: its state was not restored.
         if self.core().has_started()
@@ -116,7 +122,7 @@ impl RoomActor {
         {
             // Fall back to an older snapshot. If there is no snapshot, the registry refuses to park the room.
             let room = &self.core().room_id;
-            let snapshot_version = self.context.saves.stored_version();
+            let snapshot_version = self.game.context.saves.stored_version();
             let loss = match snapshot_version {
                 Some(_) => "the room returns to its last snapshot, unless its standby has a copy",
                 None => "the room ends, because it has no snapshot",
@@ -138,10 +144,7 @@ impl RoomActor {
     /// Parks the room with its last snapshot. If the registry refuses, disposes of the room instead. Retries without a
     /// time limit until the registry answers. The code that requested the stop is responsible for the timeout.
     pub(super) async fn release_ownership(&mut self) -> Ended {
-        // Include any pending change of `is_locked` now, because it cannot be applied after parking.
-        let is_changing = self.record.is_busy || self.record.update.is_locked.is_some();
-        let is_locked = is_changing.then(|| self.core().is_locked());
-        let parked = RoomUpdate { state: Some(RoomState::Parked), is_locked, ..RoomUpdate::default() };
+        let parked = self.record.parked(self.core().is_locked());
         let room = self.core().room_epoch();
         let adapter = &*self.env.host.adapter;
         match retry(|| adapter.update_room(&room, parked.clone())).await {
@@ -157,31 +160,13 @@ impl RoomActor {
     async fn save_final_state(&mut self) -> Result<(), RoomError> {
         match self.save_for_stop().await {
             Ok(_) => {
-                let steps = self.context.saves.release_all();
+                let steps = self.game.context.saves.release_all();
                 self.perform(steps).await;
-                self.tell_of_last_save();
+                notices::tell_of_last_save(self.core());
                 Ok(())
             }
-            Err(RoomError::NothingToSave) if !self.context.saves.is_holding() => Ok(()),
+            Err(RoomError::NothingToSave) if !self.game.context.saves.is_holding() => Ok(()),
             Err(error) => Err(error),
-        }
-    }
-
-    pub(super) fn tell_players(&self, reason: &str, can_reconnect: bool) {
-        let told = left_message(&self.core().room_id, reason, can_reconnect);
-        // Skip players whose gateway reconnects them transparently.
-        let players =
-            self.core().players().into_iter().filter(|player| !(can_reconnect && player.gateway_reconnects()));
-        for player in players {
-            player.send_outgoing(&told);
-        }
-        self.gate.open();
-    }
-
-    fn forget_players(&self) {
-        for player in self.core().players() {
-            self.env.sessions.remove(player.id(), self.core());
-            self.core().remove(player.id());
         }
     }
 }

@@ -9,8 +9,8 @@ use crate::{
     connection::Connection,
     model::{PlayerId, RoomEpoch, RoomRegistration},
     room::{
-        Ending,
-        actor::RoomActor,
+        Ending, Player,
+        core::RoomCore,
         environment::Environment,
         output::packets::{left_message, redirect_message},
     },
@@ -37,24 +37,22 @@ enum RoomLocation {
     Gone,
 }
 
-impl RoomActor {
-    /// Spawns a task that sends players the room's new location once it is known. The task outlives the room.
-    pub(super) fn notify_players_of_loss(&self, reason: &str) {
-        let connected = |player: crate::room::Player| {
-            let (connection, session_token) = player.connection().zip(player.session_token())?;
-            (!connection.gateway_reconnects()).then_some(ConnectedPlayer {
-                player_id: player.id().clone(),
-                connection,
-                session_token,
-            })
-        };
-        let players: Vec<ConnectedPlayer> = self.core().players().into_iter().filter_map(connected).collect();
-        if !players.is_empty() {
-            let env = Arc::clone(&self.env);
-            let lost = self.core().room_epoch();
-            let reason = reason.to_owned();
-            spawn(async move { notify_players(&env, &lost, &reason, &players).await });
-        }
+/// Spawns a task that sends players the room's new location once it is known. The task outlives the room.
+pub(crate) fn notify_players_of_loss(env: &Arc<Environment>, core: &RoomCore, reason: &str) {
+    let connected = |player: Player| {
+        let (connection, session_token) = player.connection().zip(player.session_token())?;
+        (!connection.gateway_reconnects()).then_some(ConnectedPlayer {
+            player_id: player.id().clone(),
+            connection,
+            session_token,
+        })
+    };
+    let players: Vec<ConnectedPlayer> = core.players().into_iter().filter_map(connected).collect();
+    if !players.is_empty() {
+        let env = Arc::clone(env);
+        let lost = core.room_epoch();
+        let reason = reason.to_owned();
+        spawn(async move { notify_players(&env, &lost, &reason, &players).await });
     }
 }
 

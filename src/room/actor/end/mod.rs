@@ -20,4 +20,4 @@ mod ending;
 mod lost_room;
 pub(super) mod pending_end;
 mod sleeping;
-mod unused;
+pub(super) mod unused;

@@ -1,42 +1,48 @@
 //! Decides why a room ends, if several reasons come up while it handles one item.
 
-use crate::room::core::Ended;
+use crate::room::{MigrationError, core::Ended};
 
 /// The reason for which the room will end after its current item.
 #[derive(Debug, Default)]
-pub(in crate::room::actor) struct PendingEnd(Option<Ended>);
+pub(crate) struct PendingEnd(Option<Ended>);
 
 impl PendingEnd {
     /// Replaces an earlier reason, unless the room [has left](Self::has_left).
-    pub(in crate::room::actor) fn set(&mut self, ended: Ended) {
+    pub(crate) fn set(&mut self, ended: Ended) {
         if !self.has_left() {
             self.0 = Some(ended);
         }
     }
 
     /// Like [`set`](Self::set), but a room that was disposed of must not restart.
-    pub(in crate::room::actor) fn set_panicked(&mut self, message: String) {
+    pub(crate) fn set_panicked(&mut self, message: String) {
         if !matches!(self.0, Some(Ended::Disposed(_))) {
             self.set(Ended::Panicked(message));
         }
     }
 
-    pub(in crate::room::actor) fn is_set(&self) -> bool {
+    pub(crate) fn set_if_lost(&mut self, error: &MigrationError) {
+        if let MigrationError::Lost(reason) = error {
+            self.set(Ended::Lost(reason.clone()));
+        }
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
         self.0.is_some()
     }
 
     /// Whether this server no longer owns the room. No hook may run here then.
-    pub(in crate::room::actor) fn has_left(&self) -> bool {
+    pub(crate) fn has_left(&self) -> bool {
         matches!(self.0, Some(Ended::Asleep | Ended::Moved(_) | Ended::Lost(_)))
     }
 
     /// Fails with the reason, if there is one.
-    pub(in crate::room::actor) fn take(&mut self) -> Result<(), Ended> {
+    pub(crate) fn take(&mut self) -> Result<(), Ended> {
         self.0.take().map_or(Ok(()), Err)
     }
 
     /// Like [`take`](Self::take), but only for a reason that discards the queued effects.
-    pub(in crate::room::actor) fn take_before_effects(&mut self) -> Result<(), Ended> {
+    pub(crate) fn take_before_effects(&mut self) -> Result<(), Ended> {
         if self.has_left() || matches!(self.0, Some(Ended::Panicked(_))) { self.take() } else { Ok(()) }
     }
 }

@@ -28,15 +28,15 @@ const PAUSE: Duration = Duration::from_secs(5);
 
 impl RoomActor {
     /// Saves the room and puts it to sleep if it is idle. Called when the sleep timer fires.
-    pub(in crate::room::actor) async fn try_to_sleep(&mut self) {
+    pub(crate) async fn try_to_sleep(&mut self) {
         // Stay awake while there are spectators. Restart the timer to check again, because this task is not notified
         // when a spectator leaves.
         if !self.core().spectators().is_empty() {
-            self.empty.restart_sleep_timer();
+            self.seats.empty.restart_sleep_timer();
             return;
         }
-        self.empty.retry_sleep_at(Instant::now() + LINGER);
-        if !self.is_at_rest() || self.is_still_unused().await.unwrap_or(true) {
+        self.seats.empty.retry_sleep_at(Instant::now() + LINGER);
+        if !self.is_at_rest() || self.first_use.is_still_unused().await.unwrap_or(true) {
             return;
         }
         let env = Arc::clone(&self.env);
@@ -50,7 +50,7 @@ impl RoomActor {
             Err(error) if error.is_fatal() => self.check(Err(error)).await,
             Err(error) => {
                 log_limited!(warn, room = %self.core().room_id, %error, "a room that cannot be saved stays awake");
-                self.empty.retry_sleep_at(Instant::now() + PAUSE);
+                self.seats.empty.retry_sleep_at(Instant::now() + PAUSE);
             }
         }
     }
@@ -59,25 +59,25 @@ impl RoomActor {
         if self.gate.room_messages.keeps_awake(&self.env.calls.waker) {
             return false;
         }
-        self.context.expire_requests();
-        self.context.with_calls(|calls| calls.set_room_idle(true));
-        let has_requests = self.context.has_open_requests() || self.context.owes_remote_answers();
-        let is_due_soon = self.context.next_timer_in().is_some_and(|wait| Some(wait) <= self.saving.sleep_after);
+        self.game.context.expire_requests();
+        self.game.context.with_calls(|calls| calls.set_room_idle(true));
+        let has_requests = self.game.context.has_open_requests() || self.game.context.owes_remote_answers();
+        let is_due_soon = self.game.context.next_timer_in().is_some_and(|wait| Some(wait) <= self.saving.sleep_after);
         let has_input = !self.receivers.mailbox.is_empty() || !self.receivers.effects.is_empty();
         let has_output = self.gate.is_holding()
             || self.record.update != RoomUpdate::default()
             || !self.core().pending_endings.is_empty();
-        let has_visitors = !self.absent.returning.is_empty() || self.core().has_applicants();
-        self.is_idle() && !(has_visitors || has_requests || is_due_soon || has_input || has_output)
+        self.is_idle() && !(self.seats.has_visitors() || has_requests || is_due_soon || has_input || has_output)
     }
 
     /// Asks the registry to put the room to sleep. No hook may run until the reply arrives, because the request may
     /// have succeeded and another server may already have woken the room.
     async fn fall_asleep(&mut self, version: u64) {
-        self.send_receipts();
+        self.work.requests.send_receipts(&self.game.context);
         let env = Arc::clone(&self.env);
         let room = self.core().room_epoch();
-        let wakes_at = self.context.next_timer_in().map(|wait| env.host.clock.wall_ms().saturating_add(millis(wait)));
+        let wakes_at =
+            self.game.context.next_timer_in().map(|wait| env.host.clock.wall_ms().saturating_add(millis(wait)));
         let terms = Sleep::new(wakes_at, self.saving.expire_after.map(millis));
         self.core().is_closing.store(true, Ordering::Release);
         let is_refused = tokio::select! {
@@ -88,7 +88,7 @@ impl RoomActor {
         };
         if is_refused {
             self.core().is_closing.store(false, Ordering::Release);
-            self.empty.retry_sleep_at(Instant::now() + PAUSE);
+            self.seats.empty.retry_sleep_at(Instant::now() + PAUSE);
         } else {
             self.ending.set(Ended::Asleep);
         }

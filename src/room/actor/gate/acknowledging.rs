@@ -15,7 +15,7 @@ use crate::{
 
 impl RoomActor {
     /// Runs the hook for a message, unless the room has had it, or will get it again.
-    pub(in crate::room::actor) async fn handle_input(&mut self, player: Player, message: &mut PlayerMessage) {
+    pub(crate) async fn handle_input(&mut self, player: Player, message: &mut PlayerMessage) {
         let mut content = std::mem::take(&mut message.content);
         let is_request = content.message_type == REQUEST;
         let is_due = match message.send {
@@ -26,22 +26,22 @@ impl RoomActor {
         if !is_due {
             return;
         }
-        if is_request && !self.room.is_game() {
+        if is_request && !self.game.room.is_game() {
             return RoomContext::reject_request(&player, &content.data);
         }
         // A message gets one second try, since it may be what makes the room panic.
         let may_repeat = self.gate.is_holding() && !message.is_undone && content.message_type != STEP;
         let text = may_repeat.then(|| content.to_json()).flatten();
-        self.context.key_order = content.take_key_order();
+        self.game.context.key_order = content.take_key_order();
         self.call_hook(Hook::Message(&player, &content.message_type, content.data)).await;
-        self.context.key_order = KeyOrder::Unknown;
-        let position = self.context.saves.add_input();
+        self.game.context.key_order = KeyOrder::Unknown;
+        let position = self.game.context.saves.add_input();
         let text = text.filter(|_| !self.ending.is_set());
         self.gate.inputs.add(Input { position, player, send: message.send, text });
     }
 
     /// Handles the messages that a panic has undone before anybody saw their output.
-    pub(in crate::room::actor) async fn handle_undone_inputs(&mut self) -> Result<(), Ended> {
+    pub(crate) async fn handle_undone_inputs(&mut self) -> Result<(), Ended> {
         while self.gate.inputs.has_undone() {
             self.finish_hook(Activity::Play).await?;
             self.gate.close();
@@ -54,9 +54,9 @@ impl RoomActor {
 
     /// Call before the last hook's answer leaves.
     pub(super) async fn secure_answer(&mut self) {
-        let Some(copying) = &mut self.copying else { return };
-        copying.pace.owe_copy();
-        if !self.gate.is_holding() && copying.pace.can_afford(Instant::now()) {
+        let Some(pace) = self.copies.pace() else { return };
+        pace.owe_copy();
+        if !self.gate.is_holding() && pace.can_afford(Instant::now()) {
             self.copy_earlier_hooks().await;
         }
     }
@@ -64,8 +64,8 @@ impl RoomActor {
     /// The copy that the room owes may itself panic, because a hook has spoiled the state. So only the last hook's can
     /// wait until the next one.
     async fn copy_earlier_hooks(&mut self) {
-        let uncopied = self.copying.as_ref().map_or(0, |copying| copying.pace.uncopied(self.context.hooks_begun));
-        if uncopied > 1 && self.context.saves.may_keep_copy() {
+        let uncopied = self.copies.pace().map_or(0, |pace| pace.uncopied(self.game.context.hooks_begun));
+        if uncopied > 1 && self.game.context.saves.may_keep_copy() {
             Box::pin(self.copy_before_hook()).await;
         }
     }
@@ -73,14 +73,13 @@ impl RoomActor {
     /// Acknowledges the sends that a copy or a snapshot includes, and the others if the room can afford a copy.
     pub(super) async fn acknowledge_inputs(&mut self) {
         let is_overdue = std::mem::take(&mut self.gate.inputs.is_overdue);
-        if self.gate.inputs.acknowledge(self.context.saves.safe_inputs()) {
+        if self.gate.inputs.acknowledge(self.game.context.saves.safe_inputs()) {
             self.timers.acknowledge = None;
         }
         if !self.gate.inputs.has_released() {
             return;
         }
-        if let Some(copying) = &mut self.copying {
-            let pace = &mut copying.pace;
+        if let Some(pace) = self.copies.pace() {
             // A copy that is taken while a save is pending counts only if that succeeds.
             if self.gate.is_holding() || !((is_overdue || !pace.is_busy()) && pace.can_afford(Instant::now())) {
                 self.timers.acknowledge.get_or_insert_with(|| Instant::now() + pace.acknowledgement_wait());

@@ -17,29 +17,29 @@ use crate::{
 };
 
 #[derive(Debug, Default)]
-pub(in crate::room::actor) struct Inputs {
+pub(crate) struct Inputs {
     pending: VecDeque<Input>,
     /// The position of the last one whose output the gate has released.
     released: u64,
     /// Whether sends have waited in vain for a copy.
-    pub(in crate::room::actor) is_overdue: bool,
+    pub(crate) is_overdue: bool,
     /// A gateway keeps a relayed message while its output is held, so that after a crash it repeats requests in order.
     reports: VecDeque<(u64, HandledReport)>,
     undone: VecDeque<(Player, PlayerMessage)>,
 }
 
 #[derive(Debug)]
-pub(in crate::room::actor) struct Input {
+pub(crate) struct Input {
     /// See [`Saves::add_input`](crate::room::saves::Saves::add_input).
-    pub(in crate::room::actor) position: u64,
-    pub(in crate::room::actor) player: Player,
-    pub(in crate::room::actor) send: Option<u64>,
+    pub(crate) position: u64,
+    pub(crate) player: Player,
+    pub(crate) send: Option<u64>,
     /// Its JSON, if its output is held.
-    pub(in crate::room::actor) text: Option<Vec<u8>>,
+    pub(crate) text: Option<Vec<u8>>,
 }
 
 impl Inputs {
-    pub(in crate::room::actor) fn add(&mut self, input: Input) {
+    pub(crate) fn add(&mut self, input: Input) {
         if input.send.is_some() || input.text.is_some() {
             self.pending.push_back(input);
         }
@@ -52,7 +52,7 @@ impl Inputs {
     }
 
     /// Sends the report once the output up to this position is released.
-    pub(in crate::room::actor) fn report_after(&mut self, position: u64, report: Option<HandledReport>) {
+    pub(crate) fn report_after(&mut self, position: u64, report: Option<HandledReport>) {
         self.reports.extend(report.map(|report| (position, report)));
     }
 
@@ -60,7 +60,7 @@ impl Inputs {
         self.reports.clear();
     }
 
-    pub(in crate::room::actor) fn add_undone(&mut self, player: Player, message: PlayerMessage) {
+    pub(crate) fn add_undone(&mut self, player: Player, message: PlayerMessage) {
         self.undone.push_back((player, message));
     }
 
@@ -94,7 +94,7 @@ impl Inputs {
     }
 
     /// Call after a panic, with the position up to which the state survives. Returns what to handle again.
-    pub(in crate::room::actor) fn undo(&mut self, safe: u64, may_repeat: bool) -> Vec<(PlayerId, PlayerMessage)> {
+    pub(crate) fn undo(&mut self, safe: u64, may_repeat: bool) -> Vec<(PlayerId, PlayerMessage)> {
         let mut again: Vec<(PlayerId, PlayerMessage)> = Vec::new();
         for Input { position, player, send, text } in std::mem::take(&mut self.pending) {
             let is_unseen = may_repeat && position > safe && position > self.released;

@@ -2,16 +2,18 @@
 
 use std::{mem::take, sync::Arc};
 
-use futures_util::StreamExt;
+use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tokio::task::JoinError;
 
 use crate::{
     calls::{
         answer::{Asked, RemoteAnswer},
+        receipts::Receipts,
         request::OpenRequest,
     },
     room::{
-        actor::{Done, RoomActor},
+        RoomContext,
+        actor::Done,
         core::{Ended, RoomCore},
         environment::Environment,
     },
@@ -21,12 +23,26 @@ use crate::{
     },
 };
 
-impl RoomActor {
-    pub(in crate::room::actor) fn send_requests_and_answers(
-        &self,
-        requests: Vec<OpenRequest>,
-        answers: Vec<RemoteAnswer>,
-    ) {
+/// A room's requests on their way. They go on after the room is disposed of.
+pub(crate) struct SentRequests {
+    env: Arc<Environment>,
+    core: Arc<RoomCore>,
+    pub(crate) open: FuturesUnordered<BoxFuture<'static, Done>>,
+    /// Tells other rooms which of their answers they may forget.
+    pub(crate) receipts: Receipts,
+}
+
+impl SentRequests {
+    pub(crate) fn new(env: &Arc<Environment>, core: &Arc<RoomCore>) -> Self {
+        Self {
+            env: Arc::clone(env),
+            core: Arc::clone(core),
+            open: FuturesUnordered::new(),
+            receipts: Receipts::default(),
+        }
+    }
+
+    pub(crate) fn send(&self, requests: Vec<OpenRequest>, answers: Vec<RemoteAnswer>) {
         for answer in answers {
             self.env.calls.peers.answer(answer);
         }
@@ -38,36 +54,29 @@ impl RoomActor {
 
     /// Fails the outgoing requests that the gate was holding when a save failed. Those to services wait for the next
     /// successful save, or for the room's removal.
-    pub(super) fn drop_requests(&self, requests: Vec<OpenRequest>) {
+    pub(crate) fn fail_unsaved(&self, requests: Vec<OpenRequest>) {
         for open in requests {
             if open.call.is_some() {
                 self.send_request(open);
                 continue;
             }
             let asked = Asked::unanswered(open.is_restored(), "the room's state could not be saved".to_owned());
-            self.work.requests.push(Box::pin(async move { Done::Answered(Box::new(open), asked) }));
+            self.open.push(Box::pin(async move { Done::Answered(Box::new(open), asked) }));
         }
-    }
-
-    /// Hands the outcome of a request to the room.
-    pub(in crate::room::actor) async fn answered(&mut self, open: OpenRequest, asked: Asked) {
-        self.receipts.closed(&open.request, &asked, self.context.saves.version());
-        self.context.blame.set_cause(None);
-        self.work_done(Ok(self.context.close_request(open, asked.outcome))).await;
     }
 
     /// Sends receipts to the rooms that received this room's requests. A receipt confirms that a request will never be
     /// resent. This is certain once the stored snapshot no longer lists the request as open.
-    pub(in crate::room::actor) fn send_receipts(&mut self) {
-        let stored = self.context.saves.stored_version().unwrap_or(0);
-        let due = self.receipts.take_due(stored, |target| self.context.is_waiting_for(target));
+    pub(crate) fn send_receipts(&mut self, context: &RoomContext) {
+        let stored = context.saves.stored_version().unwrap_or(0);
+        let due = self.receipts.take_due(stored, |target| context.is_waiting_for(target));
         self.env.calls.dispatcher.send_receipts(due);
     }
 
     /// Waits in the background for the open requests to finish, then tells their target rooms that no request will be
     /// resent. Call after the registry has removed the room.
-    pub(in crate::room::actor) fn send_last_receipts(&mut self) {
-        let mut requests = take(&mut self.work.requests);
+    pub(crate) fn send_last_receipts(&mut self) {
+        let mut requests = take(&mut self.open);
         let mut receipts = take(&mut self.receipts);
         if requests.is_empty() && receipts.is_empty() {
             return;
@@ -82,8 +91,8 @@ impl RoomActor {
     }
 
     fn send_request(&self, open: OpenRequest) {
-        let task = ask_in_background(&self.env, self.handle.core_arc(), &open);
-        self.work.requests.push(Box::pin(async move {
+        let task = ask_in_background(&self.env, &self.core, &open);
+        self.open.push(Box::pin(async move {
             let stopped = || Asked::unanswered(true, "the server is stopping".to_owned());
             Done::Answered(Box::new(open), task.await.ok().flatten().unwrap_or_else(stopped))
         }));
@@ -91,7 +100,7 @@ impl RoomActor {
 }
 
 /// Sends a request from a separate task, which keeps running if the room is disposed of.
-pub(in crate::room::actor) fn ask_in_background(
+pub(crate) fn ask_in_background(
     env: &Arc<Environment>,
     core: &Arc<RoomCore>,
     open: &OpenRequest,

@@ -22,7 +22,7 @@ const PRUNE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The send queues, by target room.
 #[derive(Debug, Default)]
-pub(in crate::room::actor) struct RoomMessages {
+pub(crate) struct RoomMessages {
     under_way: HashMap<RoomId, Queue>,
     pruned_at: Option<Instant>,
     stays_awake: Option<OwnedSemaphorePermit>,
@@ -36,7 +36,7 @@ struct Queue {
 
 impl RoomMessages {
     /// Sends the messages in order, even if this room ends meanwhile.
-    pub(in crate::room::actor) fn send(&mut self, room_messages: Vec<MessageToRoom>, effects: &Effects) {
+    pub(crate) fn send(&mut self, room_messages: Vec<MessageToRoom>, effects: &Effects) {
         if !self.under_way.is_empty() && self.pruned_at.is_none_or(|time| time.elapsed() >= PRUNE_INTERVAL) {
             self.prune(effects);
         }
@@ -66,7 +66,7 @@ impl RoomMessages {
     }
 
     /// Whether the room stays awake because of unsent messages.
-    pub(in crate::room::actor) fn keeps_awake(&mut self, waker: &Waker) -> bool {
+    pub(crate) fn keeps_awake(&mut self, waker: &Waker) -> bool {
         let permit = self.stays_awake.take();
         if self.under_way.values().any(|queue| !queue.last.is_finished()) {
             self.stays_awake = permit.or_else(|| waker.admit_awake_sender());

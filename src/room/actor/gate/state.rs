@@ -2,24 +2,25 @@
 
 use tokio::time::Instant;
 
-use super::{Activity, PatchSchedule, event_order::Step};
-use crate::room::{
-    Problem,
-    actor::{
-        RoomActor,
-        hooks::guard::{HookOf, guard_call},
-    },
-};
+use super::{Activity, Gate, event_order::Step, patch_schedule::PatchSchedule};
+use crate::room::{Problem, actor::RoomActor};
 
-impl RoomActor {
+impl Gate {
     /// Even an empty patch starts the pause between patches, for which the next input would have to wait.
-    pub(super) fn may_need_patch(&self, activity: Activity) -> bool {
-        activity != (Activity::Housekeeping { hooks_before: self.context.hooks_begun })
-            || self.gate.needs_full_state
-            || self.gate.outbox.is_awaiting_state()
-            || self.gate.outbox.has_events()
+    pub(crate) fn may_need_patch(&self, activity: Activity, hooks_begun: u64) -> bool {
+        activity != (Activity::Housekeeping { hooks_before: hooks_begun })
+            || self.needs_full_state
+            || self.outbox.is_awaiting_state()
+            || self.outbox.has_events()
     }
 
+    pub(crate) fn release_events(&mut self) {
+        self.event_order.released();
+        self.outbox.set_awaiting_state(false);
+    }
+}
+
+impl RoomActor {
     /// Sends a patch if one is due. The gate holds patches like any other message. Returns whether the patch was due by
     /// the schedule, so that a pause follows it.
     pub(super) async fn show_state(&mut self) -> bool {
@@ -27,10 +28,10 @@ impl RoomActor {
             return false;
         }
         self.timers.patch = None;
-        if self.context.has_answered_player() {
+        if self.game.context.has_answered_player() {
             self.gate.event_order.answered();
         }
-        if self.context.saves.is_holding() && !self.context.saves.is_fresh() {
+        if self.game.context.saves.is_holding() && !self.game.context.saves.is_fresh() {
             // Send no patch while a save is pending. This function runs again when the save completes.
             self.gate.outbox.set_awaiting_state(true);
             return false;
@@ -54,7 +55,7 @@ impl RoomActor {
         if is_due {
             self.show_now().await;
         } else if !self.gate.outbox.has_events() {
-            self.release_events();
+            self.gate.release_events();
         } else if self.is_urgent() {
             self.show_now().await;
         } else {
@@ -67,15 +68,14 @@ impl RoomActor {
     /// the game's timers.
     fn has_waiting_inputs(&self) -> bool {
         !self.receivers.mailbox.is_empty()
-            || !self.absent.returning.is_empty()
-            || self.core().has_applicants()
+            || self.seats.has_visitors()
             || self.timers.game.is_some_and(|due| due <= Instant::now())
     }
 
     /// Whether the queued messages cannot wait for the next patch: they belong to a save, the room is leaving this
     /// server, or too many are queued.
     fn is_urgent(&self) -> bool {
-        self.context.saves.is_fresh()
+        self.game.context.saves.is_fresh()
             || self.gate.needs_full_state
             || self.core().is_moving()
             || self.receivers.mailbox.is_closed()
@@ -99,21 +99,20 @@ impl RoomActor {
                 }
                 Step::Compare => {}
             }
-            let check =
-                match guard_call(HookOf(self.handle.room_type(), "view"), || self.room.check_state(&self.context)) {
-                    Ok(check) => check,
-                    Err(panic) => return self.check(Err(panic)).await,
-                };
+            let check = match self.game.check_state() {
+                Ok(check) => check,
+                Err(panic) => return self.check(Err(panic)).await,
+            };
             self.gate.event_order.compared(now, &check, now.elapsed());
             if !check.has_changed {
-                return if check.has_new_viewers { self.show_now().await } else { self.release_events() };
+                return if check.has_new_viewers { self.show_now().await } else { self.gate.release_events() };
             }
         }
     }
 
     /// Sends a patch now, followed by the messages that were held for it.
-    pub(in crate::room::actor) async fn flush_events(&mut self) {
-        if self.room.is_game() && self.gate.outbox.has_events() {
+    pub(crate) async fn flush_events(&mut self) {
+        if self.game.room.is_game() && self.gate.outbox.has_events() {
             self.show_now().await;
             if !self.ending.is_set() && self.env.host.lease.may_act() {
                 self.gate.open();
@@ -122,28 +121,22 @@ impl RoomActor {
         }
     }
 
-    pub(in crate::room::actor) fn release_events(&mut self) {
-        self.gate.event_order.released();
-        self.gate.outbox.set_awaiting_state(false);
-    }
-
     async fn show_now(&mut self) {
         let Some(_permit) = self.wait_for_permit_and_lease("view").await else { return };
         let anew = std::mem::take(&mut self.gate.needs_full_state);
         let began = Instant::now();
-        let shown =
-            guard_call(HookOf(self.handle.room_type(), "view"), || self.room.show_state(&mut self.context, anew));
+        let shown = self.game.show_state(anew);
         self.gate.schedule.shown(began, Instant::now());
         if let Ok(shown) = &shown {
-            self.note_view(shown);
+            self.view.note(&self.game, shown);
         }
-        self.release_events();
+        self.gate.release_events();
         self.check_once(Problem::View, shown.and_then(|shown| shown)).await;
     }
 
     /// Sends the final state, such as the result of the match, when the room ends.
-    pub(in crate::room::actor) async fn show_last_state(&mut self) {
-        if self.has_state && self.room.is_game() {
+    pub(crate) async fn show_last_state(&mut self) {
+        if self.game.has_state && self.game.room.is_game() {
             // Send the full state, because the last patch may have been dropped after a failed save.
             self.gate.needs_full_state = true;
             self.show_now().await;

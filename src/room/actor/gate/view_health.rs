@@ -17,43 +17,43 @@ const NEWCOMER_WAIT: Duration = Duration::from_secs(10);
 
 /// What has happened since the view last worked.
 #[derive(Debug, Default)]
-pub(in crate::room::actor) struct ViewHealth {
+pub(crate) struct ViewHealth {
     restore: Option<Restore>,
     first_join: Option<Instant>,
     refuses_from: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(in crate::room::actor) struct Restore {
-    pub(in crate::room::actor) has_players: bool,
+pub(crate) struct Restore {
+    pub(crate) has_players: bool,
     pub(super) awaits_tick: bool,
 }
 
 /// The room at the time of a failure.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::room::actor) struct Failure {
+pub(crate) struct Failure {
     pub(super) has_connected_player: bool,
     /// Whether a join by type can lead here, and would then go on to another room.
     pub(super) is_public: bool,
 }
 
 impl ViewHealth {
-    pub(in crate::room::actor) fn restored(restore: Restore) -> Self {
+    pub(crate) fn restored(restore: Restore) -> Self {
         Self { restore: Some(restore), ..Self::default() }
     }
 
-    pub(in crate::room::actor) fn ticked(&mut self) {
+    pub(crate) fn ticked(&mut self) {
         if let Some(restore) = &mut self.restore {
             restore.awaits_tick = false;
         }
     }
 
-    pub(in crate::room::actor) fn joined(&mut self, now: Instant) {
+    pub(crate) fn joined(&mut self, now: Instant) {
         self.first_join.get_or_insert(now);
     }
 
     /// Returns whether the failure is a problem for the status.
-    pub(in crate::room::actor) fn failed(&mut self, failure: Failure, now: Instant) -> bool {
+    pub(crate) fn failed(&mut self, failure: Failure, now: Instant) -> bool {
         // A view may need players, so its failure in an empty room proves nothing.
         if !failure.has_connected_player && !self.refuses_joins(now) {
             self.first_join = None;

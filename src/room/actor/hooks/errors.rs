@@ -10,7 +10,7 @@ use crate::{
 
 impl RoomActor {
     /// Passes a hook's error to `on_error`. A panic or timeout ends the room's task.
-    pub(in crate::room::actor) async fn check(&mut self, outcome: Result<(), RoomError>) {
+    pub(crate) async fn check(&mut self, outcome: Result<(), RoomError>) {
         if let Err(error) = outcome {
             Box::pin(self.handle_error(error)).await;
         }
@@ -18,27 +18,27 @@ impl RoomActor {
 
     async fn handle_error(&mut self, error: RoomError) {
         if error.is_fatal() {
-            self.context.saves.end();
+            self.game.context.saves.end();
             // The report has the room's state.
             if let Some(_permit) = self.wait_for_permit("save").await {
-                self.report_panic(&error);
+                self.game.report_panic(&error);
             }
         }
         let handled = self.run_hook(Hook::Error(&error)).await.unwrap_or(Ok(()));
         let fatal = [Some(&error), handled.as_ref().err()].into_iter().flatten().find(|error| error.is_fatal());
         if let Some(fatal) = fatal {
             if !error.is_fatal() {
-                self.report_panic(fatal);
+                self.game.report_panic(fatal);
             }
-            self.context.saves.end();
-            self.context.blame.panicked();
+            self.game.context.saves.end();
+            self.game.context.blame.panicked();
             self.ending.set_panicked(fatal.to_string());
         }
     }
 
     /// Like [`check`](Self::check), but for a recurring operation: reports only the first error in a series of
     /// failures.
-    pub(in crate::room::actor) async fn check_once(&mut self, problem: Problem, outcome: Result<(), RoomError>) {
+    pub(crate) async fn check_once(&mut self, problem: Problem, outcome: Result<(), RoomError>) {
         match outcome {
             Ok(()) => self.core().effects.resolve(&problem),
             Err(error) if error.is_fatal() => self.check(Err(error)).await,
@@ -48,7 +48,7 @@ impl RoomActor {
 }
 
 /// Logs and counts a failure to save the room's state. Use when the state itself is the cause, so retries cannot help.
-pub(in crate::room::actor) fn report_unsavable(core: &RoomCore, error: &impl Display) {
+pub(crate) fn report_unsavable(core: &RoomCore, error: &impl Display) {
     let room = &core.room_id;
     let room_type = &core.saved_type;
     log_limited!(error, %room, %room_type, %error, "a room's state cannot be saved: a crash or a move loses its progress");

@@ -23,10 +23,7 @@ use crate::{
 
 /// A room type and hook name, for logs and metrics.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::room::actor) struct HookOf<'a>(
-    pub(in crate::room::actor) &'a RoomType,
-    pub(in crate::room::actor) &'static str,
-);
+pub(crate) struct HookOf<'a>(pub(crate) &'a RoomType, pub(crate) &'static str);
 
 /// Awaits a hook for at most `limit`; a panic becomes [`RoomError::Panicked`].
 pub(super) async fn guard<T>(
@@ -55,7 +52,7 @@ pub(super) async fn guard<T>(
 }
 
 /// Calls synchronous game code and catches its panics.
-pub(in crate::room::actor) fn guard_call<T>(name: HookOf<'_>, call: impl FnOnce() -> T) -> Result<T, RoomError> {
+pub(crate) fn guard_call<T>(name: HookOf<'_>, call: impl FnOnce() -> T) -> Result<T, RoomError> {
     let _time = HookTime::begin(name);
     std::panic::catch_unwind(AssertUnwindSafe(|| in_hook(name.1, call))).map_err(|panic| panicked(&*panic))
 }
@@ -93,7 +90,7 @@ impl Drop for HookTime<'_> {
     }
 }
 
-pub(in crate::room::actor) fn panicked(panic: &(dyn Any + Send)) -> RoomError {
+pub(crate) fn panicked(panic: &(dyn Any + Send)) -> RoomError {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
     RoomError::Panicked(text.unwrap_or_else(|| "without a message".to_owned()))

@@ -11,18 +11,22 @@ use super::{
 };
 use crate::{
     model::PlayerId,
-    room::{Player, RoomError, actor::RoomActor, faults::panic_reports::Failure},
+    room::{
+        Player, RoomError,
+        actor::{RoomActor, game::Game},
+        faults::panic_reports::Failure,
+    },
 };
 
 /// Hook timeout. A running hook blocks joins, leaves and the room's shutdown.
 pub(crate) const HOOK_LIMIT: Duration = Duration::from_mins(1);
 /// Timeout for `on_create` and `restore`.
-pub(in crate::room::actor) const BEGIN_LIMIT: Duration = Duration::from_secs(30);
+pub(crate) const BEGIN_LIMIT: Duration = Duration::from_secs(30);
 /// Timeout for hooks while the room is ending.
 const END_LIMIT: Duration = Duration::from_secs(5);
 
 /// A hook with its arguments.
-pub(in crate::room::actor) enum Hook<'a> {
+pub(crate) enum Hook<'a> {
     Create(Value),
     Restore(&'a str),
     Join(&'a Player),
@@ -65,23 +69,36 @@ impl RoomActor {
     /// Waits for a permit and a valid lease, then runs a hook with the gate closed. Returns `None` if this server loses
     /// the room while waiting; the room then ends after the current [`Item`](crate::room::actor::Item). Also returns `None` if the
     /// room has no state for the hook.
-    pub(in crate::room::actor) async fn run_hook(&mut self, hook: Hook<'_>) -> Option<Result<(), RoomError>> {
-        if !self.has_state_for(&hook) {
+    pub(crate) async fn run_hook(&mut self, hook: Hook<'_>) -> Option<Result<(), RoomError>> {
+        if !self.game.has_state_for(&hook, self.transfer.is_restoring) {
             return None;
         }
-        let name = hook.name();
-        let _permit = self.wait_for_permit(name).await?;
+        let _permit = self.wait_for_permit(hook.name()).await?;
         if !self.is_still_owner().await {
             return None;
         }
         self.gate.close();
+        Some(self.game.run(hook).await)
+    }
+
+    /// Runs a hook, and hands its error to `on_error`.
+    pub(crate) async fn call_hook(&mut self, hook: Hook<'_>) {
+        if let Some(outcome) = self.run_hook(hook).await {
+            self.check(outcome).await;
+        }
+    }
+}
+
+impl Game {
+    async fn run(&mut self, hook: Hook<'_>) -> Result<(), RoomError> {
+        let name = hook.name();
         self.context.hooks_begun += 1;
         if let Some(refused) = self.screen(&hook) {
-            return Some(refused);
+            return refused;
         }
         let limit = match hook {
             Hook::Create(_) | Hook::Restore(_) => BEGIN_LIMIT,
-            _ if self.core().ended.get().is_some() => END_LIMIT,
+            _ if self.core.ended.get().is_some() => END_LIMIT,
             _ => HOOK_LIMIT,
         };
         self.context.acting_player =
@@ -105,27 +122,20 @@ impl RoomActor {
             Hook::Error(error) => async move { room.hooks_mut().on_error(ctx, error).await }.map(Ok).boxed(),
             Hook::Dispose => room.hooks_mut().on_dispose(ctx),
         };
-        let outcome = guard(HookOf(self.handle.room_type(), name), limit, running).await;
+        let outcome = guard(HookOf(&self.core.room_type, name), limit, running).await;
         // What `on_error` throws must not replace the report of that error.
         if let Some(call) = self.context.blame.hook_ended(name, &outcome).filter(|_| name != "on_error") {
             self.keep_report(&call, Failure::Exception);
         }
-        Some(outcome)
+        outcome
     }
 
-    fn has_state_for(&self, hook: &Hook<'_>) -> bool {
+    fn has_state_for(&self, hook: &Hook<'_>, is_restoring: bool) -> bool {
         match hook {
             Hook::Create(_) | Hook::Restore(_) => true,
             // In a new room it gets the error of `on_create`, with the state that this has left.
-            Hook::Error(_) => self.has_state || !self.transfer.is_restoring,
+            Hook::Error(_) => self.has_state || !is_restoring,
             _ => self.has_state,
-        }
-    }
-
-    /// Runs a hook, and hands its error to `on_error`.
-    pub(in crate::room::actor) async fn call_hook(&mut self, hook: Hook<'_>) {
-        if let Some(outcome) = self.run_hook(hook).await {
-            self.check(outcome).await;
         }
     }
 }

@@ -7,13 +7,11 @@
 //! | `permits` | limits a script's slow hooks |
 //! | `errors` | `on_error` and the log |
 //! | `senders` | charges a sender for a panic |
-//! | `panic_report` | keeps what a test needs to repeat a panic |
 //! | `running_work` | the futures of `wait_for` |
 
 pub(super) mod errors;
 pub(super) mod guard;
 pub(super) mod hook;
-mod panic_report;
 pub(super) mod permits;
 pub(super) mod running_work;
 mod senders;

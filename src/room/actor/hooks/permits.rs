@@ -16,17 +16,17 @@ use crate::{
 pub(super) const RESTORE: &str = "restore";
 
 /// The part of a room's task that only a script has.
-pub(in crate::room::actor) struct Scripted {
-    pub(in crate::room::actor) of_type: Arc<ScriptType>,
+pub(crate) struct Scripted {
+    pub(crate) of_type: Arc<ScriptType>,
     /// A room shares one permit among nested calls. Rooms that each waited for a second one would deadlock.
     held: Weak<PriorityPermit>,
 }
 
 /// Lets a hook run. Drop it when the hook has returned.
-pub(in crate::room::actor) struct Permit(Option<Arc<PriorityPermit>>);
+pub(crate) struct Permit(Option<Arc<PriorityPermit>>);
 
 impl Scripted {
-    pub(in crate::room::actor) fn new(of_type: Arc<ScriptType>) -> Self {
+    pub(crate) fn new(of_type: Arc<ScriptType>) -> Self {
         Self { of_type, held: Weak::new() }
     }
 }
@@ -34,7 +34,7 @@ impl Scripted {
 impl RoomActor {
     /// Waits until a hook may run, which is at once unless it is a script's and known to be slow. Returns `None` if this
     /// server loses the room meanwhile; the room then ends after the current [`Item`](crate::room::actor::Item).
-    pub(in crate::room::actor) async fn wait_for_permit(&mut self, hook: &str) -> Option<Permit> {
+    pub(crate) async fn wait_for_permit(&mut self, hook: &str) -> Option<Permit> {
         let Some(script) = &self.script else { return Some(Permit(None)) };
         if hook == RESTORE && script.of_type.restores.is_some() {
             // A takeover begins many restores at once, so the first slow ones would hold all workers.
@@ -49,7 +49,7 @@ impl RoomActor {
     }
 
     /// Like [`wait_for_permit`](Self::wait_for_permit), for a caller that has already checked the lease.
-    pub(in crate::room::actor) async fn wait_for_permit_and_lease(&mut self, hook: &str) -> Option<Permit> {
+    pub(crate) async fn wait_for_permit_and_lease(&mut self, hook: &str) -> Option<Permit> {
         let permit = self.wait_for_permit(hook).await?;
         (permit.0.is_none() || self.is_still_owner().await).then_some(permit)
     }

@@ -18,28 +18,28 @@ use crate::room::{
     work::{HookWork, Progress, WORK_AFTER_END},
 };
 
-pub(in crate::room::actor) struct RunningWork {
+pub(crate) struct RunningWork {
     room: Arc<WatchedRoom>,
     env: Arc<Environment>,
     tasks: FuturesUnordered<JoinHandle<Option<Box<WorkOutput>>>>,
 }
 
 /// Work whose future has completed or panicked.
-pub(in crate::room::actor) struct WorkOutput {
-    pub(in crate::room::actor) outcome: Result<Box<dyn Any + Send>, RoomError>,
-    pub(in crate::room::actor) progress: Box<Progress>,
+pub(crate) struct WorkOutput {
+    pub(crate) outcome: Result<Box<dyn Any + Send>, RoomError>,
+    pub(crate) progress: Box<Progress>,
 }
 
 impl RunningWork {
-    pub(in crate::room::actor) fn new(room: Arc<WatchedRoom>, env: Arc<Environment>) -> Self {
+    pub(crate) fn new(room: Arc<WatchedRoom>, env: Arc<Environment>) -> Self {
         Self { room, env, tasks: FuturesUnordered::new() }
     }
 
-    pub(in crate::room::actor) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.tasks.is_empty()
     }
 
-    pub(in crate::room::actor) fn start(&self, HookWork { mut future, mut progress, .. }: HookWork) {
+    pub(crate) fn start(&self, HookWork { mut future, mut progress, .. }: HookWork) {
         let core = Arc::clone(&self.room.core);
         let env = Arc::clone(&self.env);
         progress.start(&env.work);
@@ -56,16 +56,13 @@ impl RunningWork {
     }
 
     /// Runs a future of the game that is cancelled with its handle. The room does not wait for it.
-    pub(in crate::room::actor) fn spawn_attached<T: Send + 'static>(
-        &self,
-        mut future: BoxFuture<'static, T>,
-    ) -> AbortOnDropHandle<T> {
+    pub(crate) fn spawn_attached<T: Send + 'static>(&self, mut future: BoxFuture<'static, T>) -> AbortOnDropHandle<T> {
         let running = poll_fn(move |context| in_hook(WORK, || future.poll_unpin(context)));
         AbortOnDropHandle::new(self.room.spawn(Box::pin(running)))
     }
 
     /// Waits for the next output; returns `None` if no work is left. Cancel-safe.
-    pub(in crate::room::actor) async fn next(&mut self) -> Option<Box<WorkOutput>> {
+    pub(crate) async fn next(&mut self) -> Option<Box<WorkOutput>> {
         loop {
             if let Ok(Some(output)) = self.tasks.next().await? {
                 return Some(output);
@@ -75,7 +72,7 @@ impl RunningWork {
 }
 
 /// Resolves when the room's work must be given up.
-pub(in crate::room::actor) async fn work_expired(env: &Environment, core: &RoomCore) {
+pub(crate) async fn work_expired(env: &Environment, core: &RoomCore) {
     let expired = async {
         core.gone.cancelled().await;
         sleep_until(*core.work_deadline.get_or_init(|| Instant::now() + WORK_AFTER_END)).await;

@@ -1,6 +1,7 @@
 //! Attributes each hook to a sender, and charges that sender for a panic.
 
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::hook::Hook;
 use crate::{
@@ -8,7 +9,7 @@ use crate::{
     protocol::message::{ERROR, REQUEST},
     room::{
         Player, RoomError,
-        actor::RoomActor,
+        actor::game::Game,
         faults::{
             blame::Origin,
             panic_history::{Input, JOIN, Refusal, Sender, Verdict},
@@ -17,9 +18,9 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-impl RoomActor {
+impl Game {
     /// Records the hook's cause. If the hook must not run, returns the result that replaces it.
-    pub(super) fn screen(&mut self, hook: &Hook<'_>) -> Option<Result<(), RoomError>> {
+    pub(crate) fn screen(&mut self, hook: &Hook<'_>) -> Option<Result<(), RoomError>> {
         let blame = &mut self.context.blame;
         match hook {
             // Requests are screened after the check for duplicates. Work and errors keep the cause that they have.
@@ -38,7 +39,7 @@ impl RoomActor {
             }
             Hook::RemoteMessage(kind, data, _) => {
                 blame.admit_remote(Sender::Unknown, kind, data).err()?;
-                log_limited!(warn, room = %self.core().room_id, message_type = kind, "a remote message was dropped: such messages have made the room panic");
+                log_limited!(warn, room = %self.core.room_id, message_type = kind, "a remote message was dropped: such messages have made the room panic");
                 Some(Ok(()))
             }
             Hook::Reconnected(player) => self.skips(player, "on_reconnect").then_some(Ok(())),
@@ -59,16 +60,12 @@ impl RoomActor {
     }
 
     /// Charges the panic to its cause. Returns `None` if the room must be parked.
-    pub(in crate::room::actor) fn charge_panic(&self) -> Option<Verdict> {
-        let room = &self.core().room_id;
-        let retry = self.transfer.retry.filter(|(version, _)| self.context.saves.stored_version() == Some(*version));
+    pub(crate) fn charge_panic(&self, retry: Option<(u64, Instant)>) -> Option<Verdict> {
+        let room = &self.core.room_id;
+        let retry = retry.filter(|(version, _)| self.context.saves.stored_version() == Some(*version));
         let retried_for = retry.map(|(_, restarted_at)| restarted_at.elapsed());
-        let (verdict, charged) = self.env.restarts.admit(
-            self.core().room_epoch(),
-            &self.core().players(),
-            &self.context.blame,
-            retried_for,
-        )?;
+        let (verdict, charged) =
+            self.env.restarts.admit(self.core.room_epoch(), &self.core.players(), &self.context.blame, retried_for)?;
         if verdict.is_spoiled {
             log_limited!(warn, %room, "a room keeps panicking with the state of its copy: it returns to its snapshot");
         } else if let Some((sender, refusal)) = charged {
@@ -83,7 +80,7 @@ impl RoomActor {
         let is_refused =
             self.context.blame.screen(Origin::Player(player.clone()), "", Refusal::SameInput, &input).is_err();
         if is_refused {
-            log_limited!(warn, room = %self.core().room_id, player = %player.id(), hook, "a hook is skipped: it has panicked for this player");
+            log_limited!(warn, room = %self.core.room_id, player = %player.id(), hook, "a hook is skipped: it has panicked for this player");
         }
         is_refused
     }

@@ -80,7 +80,7 @@ pub(crate) struct SeatEntry {
 }
 
 /// The result of a background future.
-pub(in crate::room::actor) enum Done {
+pub(crate) enum Done {
     /// The registry's reply to an update of the room's record.
     Updated { update: RoomUpdate, answer: AdapterResult<()> },
     /// The result of a snapshot write.
@@ -102,37 +102,37 @@ pub(in crate::room::actor) enum Done {
 }
 
 /// The registry's reply to the seat confirmation for a reconnect.
-pub(in crate::room::actor) struct Returned {
-    pub(in crate::room::actor) entry: SeatEntry,
+pub(crate) struct Returned {
+    pub(crate) entry: SeatEntry,
     /// Whether the player was in the room when the seat confirmation was sent.
-    pub(in crate::room::actor) was_here: bool,
+    pub(crate) was_here: bool,
     /// Whether the seat has got a new token. The answer then has the former one.
-    pub(in crate::room::actor) replaces: bool,
-    pub(in crate::room::actor) answer: AdapterResult<SeatGrant>,
+    pub(crate) replaces: bool,
+    pub(crate) answer: AdapterResult<SeatGrant>,
 }
 
-pub(in crate::room::actor) struct Checked {
-    pub(in crate::room::actor) join: PlayerJoin,
-    pub(in crate::room::actor) way: Way,
+pub(crate) struct Checked {
+    pub(crate) join: PlayerJoin,
+    pub(crate) way: Way,
     /// The room's epoch when the check began.
-    pub(in crate::room::actor) epoch: Epoch,
+    pub(crate) epoch: Epoch,
     /// `None` if the connection closed first.
-    pub(in crate::room::actor) outcome: Option<Result<Value, AdmissionError>>,
+    pub(crate) outcome: Option<Result<Value, AdmissionError>>,
 }
 
 /// An admitted newcomer, and what the registry has said about the room's seats.
-pub(in crate::room::actor) struct SeatCheck {
-    pub(in crate::room::actor) join: PlayerJoin,
-    pub(in crate::room::actor) way: Way,
-    pub(in crate::room::actor) admission: Value,
+pub(crate) struct SeatCheck {
+    pub(crate) join: PlayerJoin,
+    pub(crate) way: Way,
+    pub(crate) admission: Value,
     /// The room's epoch when the check began.
-    pub(in crate::room::actor) epoch: Epoch,
+    pub(crate) epoch: Epoch,
     /// The players who have a seat; `None` if the registry has not answered.
-    pub(in crate::room::actor) seated: Option<BTreeSet<PlayerId>>,
+    pub(crate) seated: Option<BTreeSet<PlayerId>>,
 }
 
 /// Whether a room's seats are free.
-pub(in crate::room::actor) enum Vacancy {
+pub(crate) enum Vacancy {
     /// All seats are free, and the room is locked so that they stay free.
     Free,
     /// At least one seat is taken.

@@ -12,7 +12,7 @@ const LEFT_MIN: Duration = Duration::from_millis(100);
 const CHECK_AHEAD: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Clone, Copy)]
-pub(in crate::room::actor) struct Countdown {
+pub(crate) struct Countdown {
     end: Instant,
     length: Duration,
     /// The server's total outage time when `end` was set.
@@ -22,21 +22,21 @@ pub(in crate::room::actor) struct Countdown {
 }
 
 impl Countdown {
-    pub(in crate::room::actor) fn start(length: Duration, lease: &LeaseDeadline) -> Self {
+    pub(crate) fn start(length: Duration, lease: &LeaseDeadline) -> Self {
         Self { end: Instant::now() + length, length, outages: lease.outage_time(), contact_since: None }
     }
 
-    pub(in crate::room::actor) fn restart(&mut self, lease: &LeaseDeadline) {
+    pub(crate) fn restart(&mut self, lease: &LeaseDeadline) {
         *self = Self::start(self.length, lease);
     }
 
     /// When to ask [`is_over`](Self::is_over).
-    pub(in crate::room::actor) fn earliest_end(&self) -> Instant {
+    pub(crate) fn earliest_end(&self) -> Instant {
         self.end.checked_sub(CHECK_AHEAD).filter(|_| self.contact_since.is_none()).unwrap_or(self.end)
     }
 
     /// Adds the outages since the last call, and returns whether the wait has ended.
-    pub(in crate::room::actor) fn is_over(&mut self, lease: &LeaseDeadline) -> bool {
+    pub(crate) fn is_over(&mut self, lease: &LeaseDeadline) -> bool {
         let now = Instant::now();
         let outages = lease.outage_time();
         let added = outages.saturating_sub(std::mem::replace(&mut self.outages, outages));

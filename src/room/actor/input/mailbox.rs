@@ -29,27 +29,27 @@ impl Mailbox {
     }
 
     /// Waits for the next command. Cancel-safe.
-    pub(in crate::room::actor) fn recv(&self) -> impl Future<Output = Option<RoomCommand>> {
+    pub(crate) fn recv(&self) -> impl Future<Output = Option<RoomCommand>> {
         poll_fn(|context| self.0.lock().poll_recv(context))
     }
 
-    pub(in crate::room::actor) fn try_recv(&self) -> Result<RoomCommand, TryRecvError> {
+    pub(crate) fn try_recv(&self) -> Result<RoomCommand, TryRecvError> {
         self.0.lock().try_recv()
     }
 
-    pub(in crate::room::actor) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.0.lock().len()
     }
 
-    pub(in crate::room::actor) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.lock().is_empty()
     }
 
-    pub(in crate::room::actor) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.0.lock().close();
     }
 
-    pub(in crate::room::actor) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.0.lock().is_closed()
     }
 

@@ -15,38 +15,38 @@ const WINDOW: u32 = 100;
 const TIMER_DELAY: Duration = Duration::from_millis(2);
 
 #[derive(Debug)]
-pub(in crate::room::actor) struct Ticks {
+pub(crate) struct Ticks {
     period: Duration,
     last_start: Instant,
     last_duration: Duration,
-    pub(in crate::room::actor) has_unsent_output: bool,
+    pub(crate) has_unsent_output: bool,
     backlog: Option<Backlog>,
     /// Accumulated lag behind the tick schedule; less than one tick.
     behind: Duration,
     /// How much later the next tick is due, because the room has changed its slot.
-    pub(in crate::room::actor) postponed: Duration,
+    pub(crate) postponed: Duration,
     /// The number of all ticks and of late ticks in the current [`WINDOW`].
     window: (u32, u32),
 }
 
 /// Input to handle before the due tick.
 #[derive(Debug)]
-pub(in crate::room::actor) struct Backlog {
+pub(crate) struct Backlog {
     /// Number of mailbox commands left to handle.
-    pub(in crate::room::actor) commands: usize,
+    pub(crate) commands: usize,
     until: Instant,
 }
 
 #[derive(Debug)]
-pub(in crate::room::actor) struct Tick {
+pub(crate) struct Tick {
     /// The time since the previous tick.
-    pub(in crate::room::actor) dt: Duration,
-    pub(in crate::room::actor) skipped: u32,
-    pub(in crate::room::actor) needs_warning: bool,
+    pub(crate) dt: Duration,
+    pub(crate) skipped: u32,
+    pub(crate) needs_warning: bool,
 }
 
 impl Ticks {
-    pub(in crate::room::actor) fn new(period: Duration, now: Instant) -> Self {
+    pub(crate) fn new(period: Duration, now: Instant) -> Self {
         let last_duration = Duration::ZERO;
         let behind = Duration::ZERO;
         Self {
@@ -62,25 +62,25 @@ impl Ticks {
     }
 
     /// Whether the room may have been busy ever since its last tick.
-    pub(in crate::room::actor) fn is_overdue(&self, now: Instant) -> bool {
+    pub(crate) fn is_overdue(&self, now: Instant) -> bool {
         self.last_duration >= self.period || now > self.last_start + self.period + TIMER_DELAY
     }
 
     /// Marks a tick as due. `commands` is the current length of the mailbox.
-    pub(in crate::room::actor) fn set_due(&mut self, commands: usize, now: Instant) {
+    pub(crate) fn set_due(&mut self, commands: usize, now: Instant) {
         self.backlog = Some(Backlog { commands, until: now + self.period.max(self.last_duration) });
     }
 
-    pub(in crate::room::actor) fn is_due(&self) -> bool {
+    pub(crate) fn is_due(&self) -> bool {
         self.backlog.is_some()
     }
 
     /// Returns the input to handle before the due tick, or `None` if the tick must run now.
-    pub(in crate::room::actor) fn backlog(&mut self, now: Instant) -> Option<&mut Backlog> {
+    pub(crate) fn backlog(&mut self, now: Instant) -> Option<&mut Backlog> {
         self.backlog.as_mut().filter(|backlog| now < backlog.until)
     }
 
-    pub(in crate::room::actor) fn begin(&mut self, now: Instant) -> Tick {
+    pub(crate) fn begin(&mut self, now: Instant) -> Tick {
         self.backlog = None;
         let dt = now.saturating_duration_since(std::mem::replace(&mut self.last_start, now));
         let behind = (self.behind + dt).saturating_sub(self.period + std::mem::take(&mut self.postponed));
@@ -91,7 +91,7 @@ impl Ticks {
         Tick { dt, skipped, needs_warning: skipped > 0 && self.window.1 == LATE_TICKS_MAX }
     }
 
-    pub(in crate::room::actor) fn end(&mut self, now: Instant) -> Duration {
+    pub(crate) fn end(&mut self, now: Instant) -> Duration {
         self.has_unsent_output = true;
         self.last_duration = self.since_last_start(now);
         self.last_duration
@@ -102,7 +102,7 @@ impl Ticks {
     }
 
     /// Resumes after a pause. The paused time is excluded from the next tick's `dt`.
-    pub(in crate::room::actor) fn resume_after_pause(&mut self, now: Instant) {
+    pub(crate) fn resume_after_pause(&mut self, now: Instant) {
         self.last_start = self.last_start.max(now.checked_sub(self.period).unwrap_or(now));
     }
 }

@@ -27,7 +27,7 @@ const JITTER: Duration = Duration::from_millis(5);
 
 /// The timer that has fired.
 #[derive(Clone, Copy)]
-pub(in crate::room::actor) enum Timer {
+pub(crate) enum Timer {
     Tick,
     /// A snapshot may be due.
     Snapshot,
@@ -56,43 +56,44 @@ pub(in crate::room::actor) enum Timer {
 }
 
 /// A room's timer deadlines. `None` means that the timer is off.
-pub(in crate::room::actor) struct Timers {
+pub(crate) struct Timers {
     /// Sleeps until the earliest deadline. Stays registered while the room handles other items.
     sleep: Option<Pin<Box<Sleep>>>,
     tick: Option<Instant>,
     slot: Option<Box<TickSlot>>,
     /// How much earlier the second tick is due, to reach the slot.
     tick_advance: Duration,
-    pub(in crate::room::actor) ticks: Ticks,
+    pub(crate) ticks: Ticks,
     snapshot: Option<Instant>,
-    pub(in crate::room::actor) early_snapshot: Option<Instant>,
+    pub(crate) early_snapshot: Option<Instant>,
     /// No early snapshot comes before this.
     snapshot_kept_until: Option<Instant>,
     snapshot_group: Option<SnapshotGroup>,
     /// Whether the next snapshot comes earlier than usual.
     saves_soon: bool,
-    pub(in crate::room::actor) copy: Option<Instant>,
-    pub(in crate::room::actor) grace: Option<Instant>,
-    pub(in crate::room::actor) deserted: Option<Instant>,
+    pub(crate) copy: Option<Instant>,
+    pub(crate) grace: Option<Instant>,
+    pub(crate) deserted: Option<Instant>,
+    pub(crate) unused: Option<Instant>,
     /// When to send the next state patch.
-    pub(in crate::room::actor) patch: Option<Instant>,
+    pub(crate) patch: Option<Instant>,
     /// When to flush buffered messages.
-    pub(in crate::room::actor) flush: Option<Instant>,
-    pub(in crate::room::actor) acknowledge: Option<Instant>,
+    pub(crate) flush: Option<Instant>,
+    pub(crate) acknowledge: Option<Instant>,
     /// When to check the game's timers.
-    pub(in crate::room::actor) game: Option<Instant>,
+    pub(crate) game: Option<Instant>,
     /// The server's time without a lease, as far as the game's timers include it.
-    pub(in crate::room::actor) paused_ms: u64,
+    pub(crate) paused_ms: u64,
     /// How long the room has just waited for a save, or its process has stood still.
-    pub(in crate::room::actor) pause: Duration,
+    pub(crate) pause: Duration,
     /// Number of game timers that were overdue at the room's start and have not fired yet.
-    pub(in crate::room::actor) overdue: usize,
+    pub(crate) overdue: usize,
     tick_period: Option<Duration>,
     snapshot_period: Option<Duration>,
 }
 
 impl Timers {
-    pub(in crate::room::actor) fn new(tick_rate: u32, snapshot_interval: Duration) -> Self {
+    pub(crate) fn new(tick_rate: u32, snapshot_interval: Duration) -> Self {
         let tick_period = Duration::from_secs(1).checked_div(tick_rate);
         Self {
             sleep: None,
@@ -108,6 +109,7 @@ impl Timers {
             copy: None,
             grace: None,
             deserted: None,
+            unused: None,
             patch: None,
             flush: None,
             acknowledge: None,
@@ -121,7 +123,7 @@ impl Timers {
     }
 
     /// Starts ticks and snapshots, once the room is live. `is_new` is `false` for a restored room.
-    pub(in crate::room::actor) fn start(&mut self, is_new: bool, slots: &Arc<TickSlots>) {
+    pub(crate) fn start(&mut self, is_new: bool, slots: &Arc<TickSlots>) {
         if let Some(period) = self.tick_period {
             let (slot, first, advance) = slots.join(period, Instant::now());
             self.tick = Some(first);
@@ -136,16 +138,16 @@ impl Timers {
         }
     }
 
-    pub(in crate::room::actor) fn ticks_in_quick_group(&self) -> bool {
+    pub(crate) fn ticks_in_quick_group(&self) -> bool {
         self.slot.as_ref().is_some_and(|slot| slot.is_in_quick_group())
     }
 
-    pub(in crate::room::actor) fn has_slow_ticks(&self) -> bool {
+    pub(crate) fn has_slow_ticks(&self) -> bool {
         self.slot.as_ref().is_some_and(|slot| slot.is_slow())
     }
 
     /// Call once a tick's output is sent. Its hooks include the views.
-    pub(in crate::room::actor) fn record_tick_cost(&mut self, hooks_ended: Instant) {
+    pub(crate) fn record_tick_cost(&mut self, hooks_ended: Instant) {
         let [hooks, whole] = [hooks_ended, Instant::now()].map(|time| self.ticks.since_last_start(time));
         if let Some(shift) = self.slot.as_mut().and_then(|slot| slot.record(hooks, whole)) {
             self.tick = self.tick.map(|next| next + shift);
@@ -153,12 +155,12 @@ impl Timers {
         }
     }
 
-    pub(in crate::room::actor) fn has_snapshots(&self) -> bool {
+    pub(crate) fn has_snapshots(&self) -> bool {
         self.snapshot_period.is_some()
     }
 
     /// Reschedules the next snapshot to an earlier time.
-    pub(in crate::room::actor) fn save_soon(&mut self) {
+    pub(crate) fn save_soon(&mut self) {
         if !self.saves_soon {
             self.saves_soon = true;
             self.snapshot = self.snapshots(SOON);
@@ -166,13 +168,13 @@ impl Timers {
     }
 
     /// Postpones the next periodic snapshot by up to one period, so that it comes no sooner than after `time`.
-    pub(in crate::room::actor) fn keep_snapshot_for(&mut self, time: Duration) {
+    pub(crate) fn keep_snapshot_for(&mut self, time: Duration) {
         self.snapshot = self.snapshot.max(self.snapshot_period.map(|period| Instant::now() + period.min(time)));
         self.snapshot_kept_until = Some(Instant::now() + time);
     }
 
     /// Plans an early snapshot, unless there is one. `plan` gets the time until the next periodic one.
-    pub(in crate::room::actor) fn save_early(&mut self, plan: impl FnOnce(Duration, Instant) -> Option<Instant>) {
+    pub(crate) fn save_early(&mut self, plan: impl FnOnce(Duration, Instant) -> Option<Instant>) {
         if let Some(periodic) = self.snapshot.filter(|_| self.early_snapshot.is_none()) {
             let now = Instant::now();
             let planned = plan(periodic.saturating_duration_since(now), now).unwrap_or(periodic);
@@ -181,7 +183,7 @@ impl Timers {
     }
 
     /// Moves the next snapshot to the time of a group, or away from it if the room has grown. Call after each snapshot.
-    pub(in crate::room::actor) fn group_snapshots(&mut self, groups: &SnapshotGroups, bytes: usize) {
+    pub(crate) fn group_snapshots(&mut self, groups: &SnapshotGroups, bytes: usize) {
         let Some(period) = self.snapshot_period.filter(|_| !self.saves_soon) else { return };
         let former = self.snapshot_group;
         self.snapshot_group = groups.assign(former, bytes);
@@ -200,12 +202,12 @@ impl Timers {
     }
 
     /// Resumes the ticks after a pause.
-    pub(in crate::room::actor) fn resume_after_pause(&mut self) {
+    pub(crate) fn resume_after_pause(&mut self) {
         self.ticks.resume_after_pause(Instant::now());
     }
 
     /// Waits for the next timer. Cancel-safe.
-    pub(in crate::room::actor) async fn next(&mut self, empty: &EmptyRoom) -> Timer {
+    pub(crate) async fn next(&mut self, empty: &EmptyRoom) -> Timer {
         let Some((time, timer)) = self.earliest(empty) else { return std::future::pending().await };
         let sleep = self.sleep.get_or_insert_with(|| Box::pin(sleep_until(time)));
         if sleep.deadline() != time {
@@ -242,7 +244,7 @@ impl Timers {
             (self.acknowledge, Timer::Acknowledge),
             (self.game, Timer::Game),
             (empty.sleep_check(), Timer::Sleep),
-            (empty.use_check(), Timer::Unused),
+            (self.unused, Timer::Unused),
         ];
         timers.into_iter().filter_map(|(time, timer)| Some((time?, timer))).min_by_key(|(time, _)| *time)
     }

@@ -16,7 +16,7 @@ use super::{
     start::{Cause, Restore, Start},
 };
 use crate::{
-    adapter::{RawSnapshot, SnapshotContent, retry_for},
+    adapter::{RawSnapshot, retry_for},
     health::{HealthProblem, ProblemKind},
     host::{
         memory::Stage,
@@ -24,32 +24,22 @@ use crate::{
         restore_queue::{RestorePermit, bytes_for},
         standby::copy_as_json,
     },
-    model::{RoomFailure, RoomState, RoomUpdate, SavedLogins},
-    registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS, SEATS_KEPT_MS},
+    model::{RoomFailure, RoomId, RoomState, RoomUpdate, SavedLogins},
     room::{
         RoomError,
-        actor::{Countdown, Hook, Purpose, RoomActor, Stop, hooks::hook::BEGIN_LIMIT, is_loss},
+        actor::{Hook, Purpose, RoomActor, Stop, hooks::hook::BEGIN_LIMIT, is_loss},
         core::Ended,
-        saved_player::SavedPlayer,
+        environment::Environment,
     },
-    util::{crash_point::crash_point, key_order::KeyOrder, log_limit::log_limited, task::spawn},
+    util::{crash_point::crash_point, key_order::KeyOrder, task::spawn},
 };
 
 /// A start that takes longer is a health problem.
 const SLOW_START: Duration = Duration::from_secs(10);
 
-/// The minimum time that players have to reconnect after a migration or failover.
-pub(in crate::room::actor) const MOVE_GRACE: Duration = Duration::from_millis(MOVE_GRACE_MS);
-/// How long a restored room, or a private one, waits for a player before it counts as empty.
-const RESTORED_WAIT: Duration = Duration::from_mins(1);
-/// Replaces both [`MOVE_GRACE`] and [`RESTORED_WAIT`] for a room whose earlier restore failed.
-const REPAIRED_WAIT: Duration = Duration::from_millis(REPAIRED_GRACE_MS);
-/// How long such a room keeps its seats while none of its players has returned. Operators need time to tell them.
-const FIRST_RETURN_WAIT: Duration = Duration::from_millis(SEATS_KEPT_MS);
-
 impl RoomActor {
     /// Starts the room. A slow start is a health problem, because players wait for it.
-    pub(in crate::room::actor) async fn begin(&mut self, start: Start) -> Result<(), Ended> {
+    pub(crate) async fn begin(&mut self, start: Start) -> Result<(), Ended> {
         let health = self.env.host.health.clone();
         let core = self.handle.core_arc().clone();
         let problem = || {
@@ -90,7 +80,7 @@ impl RoomActor {
             stop = wait_for(&mut stop, interrupts) => Err(stop.into()),
         };
         made.map_err(|ended| self.end_without_state(ended))?;
-        self.has_state = true;
+        self.game.has_state = true;
         self.in_memory = Some(self.env.host.memory.count(Stage::Running));
         let applied = self.apply_effects().await;
         if is_new && let Err(Ended::Disposed(reason)) = &applied {
@@ -105,7 +95,7 @@ impl RoomActor {
             crash_point("migration::restored").await;
         }
         if cause == Some(Cause::Woken) {
-            self.context.expire_requests_after_sleep();
+            self.game.context.expire_requests_after_sleep();
             // Update the record in the background: a player may be waiting, and no former owner needs the confirmation.
             self.record.change(update);
         } else {
@@ -113,26 +103,26 @@ impl RoomActor {
                 self.env.host.restore_queue.wait_for_batch(self.handle.core().until_awaited()).await;
             }
             tokio::try_join!(self.mark_live(update), self.save_first())?;
-            self.expect_first_use();
+            self.first_use.expect(&self.seats.empty, self.gate.starts_work());
         }
         if self.transfer.is_restoring {
-            self.start_grace(has_failed);
-            if let Some(copying) = &mut self.copying {
-                copying.restored(&self.context);
+            self.seats.start_grace(has_failed);
+            if let Some(pace) = self.copies.pace() {
+                pace.restored(self.game.context.hooks_begun);
             }
-            self.empty.linger(Instant::now());
+            self.seats.empty.linger(Instant::now());
         }
         if self.transfer.former_owner.take().is_some() {
             *self.core().usage.moved_at.lock() = Some(Instant::now());
         }
         self.transfer.is_restoring = false;
         self.core().begun.cancel();
-        self.begin_copy_trial();
-        if self.context.is_after_panic {
+        self.copies.begin_trial(&self.game.context, &mut self.timers);
+        if self.game.context.is_after_panic {
             let undone = self.env.restarts.restarted(&self.core().room_id);
             for (player_id, message) in undone.messages {
                 let Some(player) = self.core().player(&player_id) else { continue };
-                if undone.after_version == self.context.saves.stored_version() {
+                if undone.after_version == self.game.context.saves.stored_version() {
                     self.gate.inputs.add_undone(player, message);
                 } else {
                     message.give_up(&player);
@@ -141,7 +131,7 @@ impl RoomActor {
         }
         self.env.tally.started();
         if self.core().player_count() == 0 {
-            self.empty.schedule_vacancy_check(Instant::now(), &self.env.host.lease);
+            self.seats.empty.schedule_vacancy_check(Instant::now(), &self.env.host.lease);
         }
         Ok(())
     }
@@ -149,7 +139,8 @@ impl RoomActor {
     /// Carries out a disposal that has waited for the restore in vain, unless an older state or the former owner may
     /// still run the last hooks.
     fn end_without_state(&self, ended: Ended) -> Ended {
-        let is_last_try = self.transfer.is_restoring && self.transfer.former_owner.is_none() && !self.is_from_copy();
+        let is_last_try =
+            self.transfer.is_restoring && self.transfer.former_owner.is_none() && !self.copies.is_on_trial();
         match (ended, self.receivers.stop.borrow().clone()) {
             (Ended::Failed(cause), Some(Stop::Dispose(reason))) if is_last_try => {
                 tracing::warn!(room = %self.core().room_id, cause, "a room ends without its last hooks: its restore failed");
@@ -162,10 +153,10 @@ impl RoomActor {
     async fn create_or_restore(&mut self, start: Start) -> Result<(), Ended> {
         match start {
             Start::Create { options, order, keeps_empty } => {
-                self.keep_while_empty(keeps_empty);
-                self.context.key_order = order;
+                self.seats.keep_while_empty(keeps_empty);
+                self.game.context.key_order = order;
                 let created = self.run_first_hook(Hook::Create(options)).await;
-                self.context.key_order = KeyOrder::Unknown;
+                self.game.context.key_order = KeyOrder::Unknown;
                 created
             }
             Start::Restore(start) => self.restore_from_snapshot(*start).await,
@@ -179,41 +170,43 @@ impl RoomActor {
         self.transfer.is_restoring = true;
         let (snapshot, logins) = match snapshot {
             Some(snapshot) => snapshot,
-            None => self.load().await?,
+            None => load(&self.env, self.handle.id()).await?,
         };
         let found = snapshot.version;
         if found < offered {
             return Err(Ended::Failed(format!("its snapshot has version {found}, but {offered} was offered")));
         }
-        self.context.saves.restored(&snapshot);
-        self.note_origin(&snapshot);
+        self.game.context.saves.restored(&snapshot);
+        self.recovery.note_origin(&snapshot);
         if self.env.host.standby.get().is_some() && cause != Cause::Woken {
             // Assume that a copy exists: a standby that was not queried, or did not respond, may still hold one.
-            self.context.saves.copied();
+            self.game.context.saves.copied();
         }
         let copy = self.find_copy(&snapshot, cause.may_use_copy()).await;
         let _permit = self.wait_for_turn(copy.as_ref().map_or(snapshot.content.bytes(), Bytes::len)).await?;
         let admission =
             OptionFuture::from(cause.must_check_memory().then(|| self.env.host.memory.admit_restore())).await;
-        let copy = copy.and_then(|copy| self.accept_copy(&copy));
-        self.context.release.behind_copy = copy.is_some().then(|| Arc::clone(&snapshot.content.state));
+        let copy = copy.and_then(|copy| self.copies.accept(&copy, &mut self.game.context));
+        self.game.context.release.behind_copy = copy.is_some().then(|| Arc::clone(&snapshot.content.state));
         let (content, logins) = copy.unwrap_or((snapshot.content, logins));
-        self.expect_players(&content, &logins)?;
-        if matches!(admission, Some(None)) && Box::pin(self.prepare_to_leave(&content.state)).await {
+        self.seats.expect_players(&content, &logins)?;
+        if matches!(admission, Some(None))
+            && Box::pin(self.game.prepare_to_leave(&content.state, self.copies.is_on_trial())).await
+        {
             self.transfer.is_untried = cause == Cause::TakenOver;
             return Err(Ended::Parked);
         }
-        self.expect_view_after_restore();
+        self.view.restored(self.handle.core());
         // A locked room does not wait for a first player, since nobody could join it.
-        self.keep_while_empty(keeps_empty && !self.core().was_joined() && !self.core().is_locked());
+        self.seats.keep_while_empty(keeps_empty && !self.core().was_joined() && !self.core().is_locked());
         if cause.may_have_lost_changes() {
-            self.note_rollback();
+            self.rollback.begin(&mut self.game.context);
         }
-        self.context.blame.history = self.env.restarts.history(&self.core().room_id);
+        self.game.context.blame.history = self.env.restarts.history(&self.core().room_id);
         let restored = self.restore(&content.state, cause, failure.map(Box::new)).await;
-        self.context.release.behind_copy = None;
-        if self.context.release.must_store_copy && matches!(restored, Err(Ended::Failed(_) | Ended::Parked)) {
-            Box::pin(self.store_unreadable_copy(&content.state)).await;
+        self.game.context.release.behind_copy = None;
+        if self.game.context.release.must_store_copy && matches!(restored, Err(Ended::Failed(_) | Ended::Parked)) {
+            Box::pin(self.game.store_unreadable_copy(&content.state)).await;
         }
         restored
     }
@@ -221,13 +214,13 @@ impl RoomActor {
     /// Returns the JSON of a state that is newer than the snapshot: the room's own after a panic, or else its standby's.
     async fn find_copy(&mut self, snapshot: &RawSnapshot, may_fetch: bool) -> Option<Bytes> {
         let room = self.core().room_epoch();
-        self.context.is_after_panic = self.env.restarts.is_admitted(&room);
-        if self.context.is_after_panic {
+        self.game.context.is_after_panic = self.env.restarts.is_admitted(&room);
+        if self.game.context.is_after_panic {
             let copy = self.env.restarts.copy(&room.room_id, snapshot.version)?;
             self.transfer.retry = Some((snapshot.version, Instant::now()));
             return Some(copy_as_json(&copy));
         }
-        if may_fetch { self.fetch_copy(snapshot).await } else { None }
+        if may_fetch { self.copies.fetch(snapshot).await } else { None }
     }
 
     async fn wait_for_turn(&mut self, bytes: usize) -> Result<RestorePermit, Ended> {
@@ -240,16 +233,6 @@ impl RoomActor {
         Ok(self.env.host.restore_queue.turn(bytes + bytes_for(load_time), core.until_awaited()).await)
     }
 
-    /// Prepares to leave a room that does not fit into the memory to other servers. Returns `false` if that would lose
-    /// its copy, which the standby has deleted.
-    async fn prepare_to_leave(&mut self, state: &str) -> bool {
-        let is_stored = !self.is_from_copy() || self.context.save_state(Some(state.to_owned())).await.is_ok();
-        if is_stored {
-            log_limited!(warn, room = %self.core().room_id, "this server's memory is full, so a room waits for another one");
-        }
-        is_stored
-    }
-
     async fn restore(&mut self, state: &str, cause: Cause, failure: Option<Box<RoomFailure>>) -> Result<(), Ended> {
         let is_moved = cause == Cause::Moved;
         let began = Instant::now().into_std();
@@ -258,7 +241,7 @@ impl RoomActor {
         // A copy would not follow the room: the standby has deleted it.
         let may_leave = self.script.is_some()
             && !is_moved
-            && !self.is_from_copy()
+            && !self.copies.is_on_trial()
             && !self.env.host.left_to_others.contains(&self.core().room_id, began);
         let _watcher = may_leave.then(|| {
             let room_type = self.core().saved_type.clone();
@@ -275,11 +258,11 @@ impl RoomActor {
 
     /// Restores the room here, unless a server of a newer release takes it.
     async fn restore_or_pass_on(&mut self, state: &str) -> Result<(), Ended> {
-        self.context.release.may_defer = true;
+        self.game.context.release.may_defer = true;
         self.run_first_hook(Hook::Restore(state)).await?;
-        let Some(newer) = self.context.release.deferred.take() else { return Ok(()) };
+        let Some(newer) = self.game.context.release.deferred.take() else { return Ok(()) };
         Box::pin(self.pass_on(&newer)).await?;
-        self.context.release.may_defer = false;
+        self.game.context.release.may_defer = false;
         self.run_first_hook(Hook::Restore(&newer.saved)).await
     }
 
@@ -297,75 +280,10 @@ impl RoomActor {
         Err(Ended::Failed(reason))
     }
 
-    async fn load(&mut self) -> Result<(RawSnapshot, SavedLogins), Ended> {
-        let adapter = Arc::clone(&self.env.host.adapter);
-        let room_id = self.core().room_id.clone();
-        match retry_for(BEGIN_LIMIT, || adapter.load_raw(&room_id)).await {
-            Ok(Some(snapshot)) => Ok(snapshot),
-            Ok(None) => Err(Ended::Failed("it has no snapshot to restore it from".to_owned())),
-            Err(error) if error.is_temporary() => Err(Ended::Lost(error.to_string())),
-            Err(error) => Err(Ended::Failed(error.to_string())),
-        }
-    }
-
-    /// Adds the saved players and marks them as away.
-    fn expect_players(&self, content: &SnapshotContent, logins: &SavedLogins) -> Result<(), Ended> {
-        let players: Vec<SavedPlayer> = serde_json::from_str(&content.players)
-            .map_err(|error| Ended::Failed(format!("its saved players cannot be read: {error}")))?;
-        let core = self.handle.core();
-        if content.was_joined || !players.is_empty() {
-            core.set_joined();
-        }
-        for SavedPlayer { id, seat_id, data, counts } in players {
-            let player = core.new_player(id, seat_id, data);
-            player.set_login(logins.on_seat(seat_id));
-            player.set_counts(self.env.restarts.counts(&core.room_epoch(), seat_id).or(counts).unwrap_or_default());
-            player.await_return();
-            core.insert(player);
-        }
-        Ok(())
-    }
-
-    /// Gives the restored players the grace period or 15 s to reconnect, whichever is longer. After a failed restore
-    /// the players get more time, because their clients are no longer retrying continuously.
-    fn start_grace(&mut self, has_failed: bool) {
-        let (grace, wait) = if has_failed { (FIRST_RETURN_WAIT, REPAIRED_WAIT) } else { (MOVE_GRACE, RESTORED_WAIT) };
-        let grace = self.grace_of_at_least(grace);
-        for player in self.core().players() {
-            self.absent.away.insert(player.seat_id(), grace);
-        }
-        self.absent.awaits_first_return = has_failed;
-        self.confirm_restored_seats_soon();
-        self.empty.keep_during(Countdown::start(wait, &self.env.host.lease));
-    }
-
-    /// Call when a player joins or returns. After a failed restore, the time of the others begins only then.
-    pub(in crate::room::actor) fn start_grace_of_others(&mut self) {
-        if std::mem::take(&mut self.absent.awaits_first_return) {
-            let grace = self.grace_of_at_least(REPAIRED_WAIT);
-            self.absent.away.values_mut().for_each(|away| *away = grace);
-        }
-    }
-
-    /// Allows time to reconnect even if the room has no grace period, since the server caused the disconnect.
-    fn grace_of_at_least(&self, least: Duration) -> Countdown {
-        Countdown::start(self.core().config.reconnect_grace.max(least), &self.env.host.lease)
-    }
-
-    /// If `waits` is set, keeps the empty room alive until its first player joins. A private room waits only for
-    /// `RESTORED_WAIT`, because no join by room type will ever fill it.
-    fn keep_while_empty(&mut self, waits: bool) {
-        if waits && self.core().is_private {
-            self.empty.keep_during(Countdown::start(RESTORED_WAIT, &self.env.host.lease));
-        } else if waits {
-            self.empty.keep_for_first_player();
-        }
-    }
-
     /// Saves a new room's first snapshot immediately. Without a snapshot, the registry would dispose of the room after
     /// a crash, even if the standby has a copy.
     async fn save_first(&mut self) -> Result<(), Ended> {
-        if self.transfer.is_restoring || !self.has_standby() || !self.timers.has_snapshots() {
+        if self.transfer.is_restoring || !self.copies.has_standby() || !self.timers.has_snapshots() {
             return Ok(());
         }
         match self.save_now(Purpose::Plain).await {
@@ -391,5 +309,14 @@ impl RoomActor {
                 Err(error) => Err(Ended::Failed(error.to_string())),
             }
         }
+    }
+}
+
+async fn load(env: &Environment, room_id: &RoomId) -> Result<(RawSnapshot, SavedLogins), Ended> {
+    match retry_for(BEGIN_LIMIT, || env.host.adapter.load_raw(room_id)).await {
+        Ok(Some(snapshot)) => Ok(snapshot),
+        Ok(None) => Err(Ended::Failed("it has no snapshot to restore it from".to_owned())),
+        Err(error) if error.is_temporary() => Err(Ended::Lost(error.to_string())),
+        Err(error) => Err(Ended::Failed(error.to_string())),
     }
 }

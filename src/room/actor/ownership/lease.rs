@@ -7,21 +7,26 @@ use crate::room::{
     core::Ended,
 };
 
+/// The latest request to stop the room.
+pub(crate) type StopRequests = watch::Receiver<Option<Stop>>;
+
 impl RoomActor {
     /// Pauses the room until the server's lease is valid. Returns an error if the room is abandoned.
-    pub(in crate::room::actor) async fn wait_for_lease(&mut self) -> Result<(), Ended> {
+    pub(crate) async fn wait_for_lease(&mut self) -> Result<(), Ended> {
         if !self.may_act()? {
             Box::pin(self.wait_for_renewal()).await?;
             self.timers.resume_after_pause();
         }
-        self.extend_game_timers();
+        if self.timers.extend_game_timers(&mut self.game.context, self.env.host.lease.paused_ms()) {
+            self.copies.plan(&mut self.timers);
+        }
         self.core().saved_for_stop.clear();
         Ok(())
     }
 
     /// Waits for a valid lease in the middle of handling an [`Item`]. Returns `false` if this server has lost the room;
     /// the room then ends after the item.
-    pub(in crate::room::actor) async fn is_still_owner(&mut self) -> bool {
+    pub(crate) async fn is_still_owner(&mut self) -> bool {
         if self.ending.has_left() {
             return false;
         }
@@ -49,7 +54,7 @@ impl RoomActor {
             if stop != Stop::Park {
                 return Err(stop.into());
             }
-            self.note_waiting_state();
+            self.recovery.note_waiting_state(&self.game, self.record.is_locked);
             is_noted = true;
         }
         Ok(())
@@ -57,16 +62,16 @@ impl RoomActor {
 }
 
 /// Waits for a request to end the room.
-pub(in crate::room::actor) fn wait_for_stop(stop: &mut watch::Receiver<Option<Stop>>) -> impl Future<Output = Stop> {
+pub(crate) fn wait_for_stop(stop: &mut StopRequests) -> impl Future<Output = Stop> {
     wait_for(stop, |_| true)
 }
 
 /// Waits for [`Stop::Abandon`].
-pub(in crate::room::actor) fn wait_for_abandon(stop: &mut watch::Receiver<Option<Stop>>) -> impl Future<Output = Stop> {
+pub(crate) fn wait_for_abandon(stop: &mut StopRequests) -> impl Future<Output = Stop> {
     wait_for(stop, |stop| matches!(stop, Stop::Abandon(_)))
 }
 
-pub(super) async fn wait_for(stop: &mut watch::Receiver<Option<Stop>>, counts: impl Fn(&Stop) -> bool) -> Stop {
+pub(super) async fn wait_for(stop: &mut StopRequests, counts: impl Fn(&Stop) -> bool) -> Stop {
     match stop.wait_for(|stop| stop.as_ref().is_some_and(&counts)).await.ok().and_then(|stop| stop.clone()) {
         Some(stop) => stop,
         None => std::future::pending().await,

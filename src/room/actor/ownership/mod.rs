@@ -6,12 +6,14 @@
 //! | `begin` | creates or restores the room |
 //! | `lease` | pauses it without a lease, and waits for stop requests |
 //! | `move_out` | the source's side of a move |
+//! | `offer` | its calls to the registry |
 //! | `move_in` | the target's side of a move |
 //! | `pass_on` | gives a room that has not started to a newer release |
 
-pub(super) mod begin;
+mod begin;
 pub(super) mod lease;
 pub(super) mod move_in;
-mod move_out;
+pub(super) mod move_out;
+mod offer;
 mod pass_on;
 pub(super) mod start;

@@ -35,7 +35,7 @@ pub(crate) struct FormerOwner {
 
 impl RoomActor {
     /// Handles an item forwarded by the room's former owner.
-    pub(in crate::room::actor) async fn handle_forwarded(&mut self, item: Forwarded) {
+    pub(crate) async fn handle_forwarded(&mut self, item: Forwarded) {
         let Some(player) = self.core().player(item.player_id()).filter(|player| !player.connected()) else { return };
         match item {
             Forwarded::Message { message_type, data, text, send, .. } => {

@@ -76,7 +76,12 @@ impl RoomActor {
         let mut targets: Vec<_> = newer.iter().filter(|server| server.room_count < server.capacity).collect();
         for _ in 0..TARGETS_MAX {
             let Some(index) = (0..targets.len()).choose(&mut rand::rng()) else { break };
-            if !self.ensure_stored(state).await {
+            // The standby has deleted its copy, so only a snapshot can take a copied state along. An untried copy
+            // replaces the last snapshot only to prevent a loss.
+            if self.copies.is_on_trial()
+                && !(state.needs_newer_code
+                    && self.game.context.save_state(Some(state.saved.to_string())).await.is_ok())
+            {
                 break;
             }
             self.offer_unstarted(&own, &targets.swap_remove(index).server_id).await?;
@@ -88,21 +93,6 @@ impl RoomActor {
         Ok(!newer.is_empty())
     }
 
-    /// Whether the snapshot has this state. The standby has deleted its copy, so only a snapshot can take a copied state
-    /// along. An untried copy replaces the last snapshot only to prevent a loss.
-    async fn ensure_stored(&mut self, state: &NewerState) -> bool {
-        !self.is_from_copy()
-            || (state.needs_newer_code && self.context.save_state(Some(state.saved.to_string())).await.is_ok())
-    }
-
-    /// Makes the copy the room's snapshot, for the next owner. The standby has deleted it, and this release can read
-    /// neither of the two.
-    pub(super) async fn store_unreadable_copy(&mut self, state: &str) {
-        if let Err(error) = self.context.save_state(Some(state.to_owned())).await {
-            log_limited!(warn, room = %self.core().room_id, %error, "a copy that this release cannot read was not saved");
-        }
-    }
-
     /// Offers the stored snapshot to `target`. Returns `Ok` if this server still owns the room.
     async fn offer_unstarted(&mut self, own: &ServerEpoch, target: &ServerId) -> Result<(), Ended> {
         let deadline = Instant::now() + OFFER_MAX;
@@ -111,7 +101,7 @@ impl RoomActor {
         let progress = Arc::default();
         let order = MoveOrder { server, target: target.clone(), deadline, forced_at: None, progress, reply };
         self.core().set_moving(true);
-        let outcome = self.offer_saved(&order, self.context.saves.version()).await;
+        let outcome = self.offer_saved(&order, self.game.context.saves.version()).await;
         self.core().set_moving(false);
         match outcome {
             Ok(owner) => Err(Ended::Moved(Box::new(owner))),

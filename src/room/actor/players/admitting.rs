@@ -8,15 +8,15 @@ use std::sync::Arc;
 use serde_json::Value;
 use tokio::{sync::OwnedSemaphorePermit, time::timeout};
 
+use super::seats::Seats;
 use crate::{
     room::{
         AdmissionError, JoinError,
         actor::{
             PlayerJoin, RoomActor, SeatEntry,
-            hooks::guard::{HookOf, guard_call},
             input::command::{Checked, Done},
         },
-        admission::{ADMISSION_TIMEOUT, ADMISSIONS_MAX, AdmissionCheck},
+        admission::{ADMISSION_TIMEOUT, ADMISSIONS_MAX},
         core::Way,
     },
     util::log_limit::log_limited,
@@ -24,21 +24,21 @@ use crate::{
 
 impl RoomActor {
     /// Lets a player or spectator enter, after the check if the room has one.
-    pub(in crate::room::actor) async fn admit(&mut self, join: PlayerJoin, way: Way) {
+    pub(crate) async fn admit(&mut self, join: PlayerJoin, way: Way) {
         let Some(join) = self.unless_seated(join, way).await else { return };
-        if let Some(refusal) = self.refusal_for_view(&join.entry, way) {
+        if let Some(refusal) = self.view.refusal(self.core(), &join.entry, way) {
             log_limited!(warn, room = %self.core().room_id, "a room refuses new players, because its view fails");
-            self.free(join.entry.seat_id);
+            self.seats.free(join.entry.seat_id);
             let _ = join.entry.reply.send(Err(refusal));
             return;
         }
-        let check = match self.create_check(&join, way) {
+        let check = match self.game.create_check(&join, way) {
             Ok(Some(check)) => check,
             Ok(None) => return self.enter(join, way, Value::Null).await,
-            Err(error) => return self.reject(join, way, Some(error)),
+            Err(error) => return self.seats.reject(join, way, Some(error)),
         };
-        let Some(permit) = self.take_permit(way) else {
-            return self.reject(join, way, Some(AdmissionError::unavailable("too many checks are running")));
+        let Some(permit) = self.seats.take_permit(way) else {
+            return self.seats.reject(join, way, Some(AdmissionError::unavailable("too many checks are running")));
         };
         let connection = join.entry.connection.clone();
         let task = self.work.of_hooks.spawn_attached(Box::pin(async move {
@@ -57,20 +57,35 @@ impl RoomActor {
         }));
     }
 
-    pub(in crate::room::actor) async fn finish_admission(&mut self, Checked { join, way, epoch, outcome }: Checked) {
+    pub(crate) async fn finish_admission(&mut self, Checked { join, way, epoch, outcome }: Checked) {
         match outcome {
             // After a move that has failed, the registry may no longer list the seat as joined.
             Some(Ok(admission)) if epoch == self.core().epoch() => {
-                self.count_admission("admitted");
+                self.seats.count_admission("admitted");
                 self.enter(join, way, admission).await;
             }
-            outcome => self.reject(join, way, outcome.and_then(Result::err)),
+            outcome => self.seats.reject(join, way, outcome.and_then(Result::err)),
         }
     }
 
+    async fn enter(&mut self, join: PlayerJoin, way: Way, admission: Value) {
+        let seat_id = join.entry.seat_id;
+        if way == Way::Watch {
+            self.add_spectator(join, admission).await;
+        } else if let Some(join) = self.unless_seated(join, way).await {
+            if self.seats.needs_seat_check() {
+                return self.work.push(self.seats.begin_seat_check(join, way, admission));
+            }
+            self.join(join, admission).await;
+        }
+        self.core().applicants.lock().remove(&seat_id);
+    }
+}
+
+impl Seats {
     /// Lets the reserved seats of unfinished checks expire, since their players may never try again.
-    pub(in crate::room::actor) fn release_applicants(&self) {
-        let applicants = std::mem::take(&mut *self.core().applicants.lock());
+    pub(crate) fn release_applicants(&self) {
+        let applicants = std::mem::take(&mut *self.core.applicants.lock());
         for (seat_id, _) in applicants.into_iter().filter(|(_, way)| *way == Way::Token) {
             self.keep_seat_for_retry(seat_id);
         }
@@ -79,8 +94,8 @@ impl RoomActor {
     /// No seat limits the checks of spectators, so they get only their room's places, and half of the server's.
     fn take_permit(&self, way: Way) -> Option<OwnedSemaphorePermit> {
         if way == Way::Watch {
-            let watching = self.core().applicants.lock().values().filter(|other| **other == way).count();
-            if watching >= self.core().config.spectators as usize
+            let watching = self.core.applicants.lock().values().filter(|other| **other == way).count();
+            if watching >= self.core.config.spectators as usize
                 || self.env.host.admissions.available_permits() <= ADMISSIONS_MAX / 2
             {
                 return None;
@@ -89,41 +104,17 @@ impl RoomActor {
         Arc::clone(&self.env.host.admissions).try_acquire_owned().ok()
     }
 
-    fn create_check(&self, join: &PlayerJoin, way: Way) -> Result<Option<AdmissionCheck>, AdmissionError> {
-        if way == Way::Watch && self.core().config.spectators == 0 {
-            // `add_spectator` refuses everybody.
-            return Ok(None);
-        }
-        let PlayerJoin { player_id, data, entry } = join;
-        let applicant =
-            self.context.applicant(player_id.clone(), entry.seat_id, data.clone(), entry.connection.login(), way);
-        Ok(guard_call(HookOf(self.handle.room_type(), "admit"), || self.room.hooks().check_admission(applicant))?)
-    }
-
-    async fn enter(&mut self, join: PlayerJoin, way: Way, admission: Value) {
-        let seat_id = join.entry.seat_id;
-        if way == Way::Watch {
-            self.add_spectator(join, admission).await;
-        } else if let Some(join) = self.unless_seated(join, way).await {
-            if self.needs_seat_check() {
-                return self.begin_seat_check(join, way, admission);
-            }
-            self.join(join, admission).await;
-        }
-        self.core().applicants.lock().remove(&seat_id);
-    }
-
     /// Answers an applicant who does not enter. `error` is `None` if its check was cancelled.
     fn reject(&mut self, PlayerJoin { player_id, entry, .. }: PlayerJoin, way: Way, error: Option<AdmissionError>) {
         let retry = || JoinError::Unavailable("the game cannot admit players now: try again".to_owned());
         let (outcome, answer) = match error {
             Some(refusal) if refusal.is_refusal => {
-                self.core().note_refused(&player_id, entry.seat_id);
+                self.core.note_refused(&player_id, entry.seat_id);
                 // After `JoinError::Refused`, a join by type would repeat the check in other rooms, and create one.
                 ("refused", JoinError::Invalid(refusal.to_string()))
             }
             Some(error) => {
-                log_limited!(warn, room = %self.core().room_id, player = %player_id, %error, "an admission check has failed");
+                log_limited!(warn, room = %self.core.room_id, player = %player_id, %error, "an admission check has failed");
                 ("failed", retry())
             }
             None => ("cancelled", retry()),
@@ -133,23 +124,23 @@ impl RoomActor {
     }
 
     /// Answers an applicant with an error. A reserved seat is kept if another attempt may succeed.
-    pub(super) fn turn_away(&mut self, entry: SeatEntry, way: Way, answer: JoinError) {
+    pub(crate) fn turn_away(&mut self, entry: SeatEntry, way: Way, answer: JoinError) {
         match (way, &answer) {
             (Way::Watch, _) => {}
             (Way::Token, JoinError::Unavailable(_)) => self.keep_seat_for_retry(entry.seat_id),
             (Way::Token | Way::Join, _) => self.free(entry.seat_id),
         }
         let _ = entry.reply.send(Err(answer));
-        self.core().applicants.lock().remove(&entry.seat_id);
+        self.core.applicants.lock().remove(&entry.seat_id);
     }
 
     fn count_admission(&self, outcome: &'static str) {
         match outcome {
-            "failed" => self.env.host.failed_admissions.note_failure(self.handle.room_type()),
+            "failed" => self.env.host.failed_admissions.note_failure(&self.core.room_type),
             "cancelled" => {}
-            _ => self.env.host.failed_admissions.note_verdict(self.handle.room_type()),
+            _ => self.env.host.failed_admissions.note_verdict(&self.core.room_type),
         }
-        let room_type = self.handle.room_type().to_string();
+        let room_type = self.core.room_type.to_string();
         metrics::counter!("roomraft_admissions_total", "room_type" => room_type, "outcome" => outcome).increment(1);
     }
 }

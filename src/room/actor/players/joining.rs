@@ -1,17 +1,17 @@
 //! Handles joins and reconnects in the room's task.
 
+use futures_util::future::BoxFuture;
 use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::{
     adapter::AdapterError,
-    clock::millis,
     connection::{Connection, arrival::Arrival},
-    model::{PlayerId, SeatConfirmation, SeatId},
+    model::{PlayerId, SeatConfirmation},
     protocol::REPLACED,
-    registry::{MOVE_GRACE_MS, Rejection},
+    registry::Rejection,
     room::{
-        JoinError, JoinedRoom, Player, RoomError, Way,
+        JoinError, Player, RoomError, Way,
         actor::{
             Hook, PlayerJoin, RoomActor, SeatEntry,
             input::command::{Done, Returned},
@@ -24,7 +24,7 @@ use crate::{
 
 impl RoomActor {
     /// Handles the join of an admitted player. The registry already lists the seat as joined.
-    pub(in crate::room::actor) async fn join(&mut self, join: PlayerJoin, admission: Value) {
+    pub(crate) async fn join(&mut self, join: PlayerJoin, admission: Value) {
         let PlayerJoin { player_id, data, entry } = join;
         if !self.is_still_owner().await {
             return;
@@ -37,11 +37,11 @@ impl RoomActor {
         player.set_admission(None);
         match outcome {
             Ok(()) => {
-                self.view_health.joined(Instant::now());
-                if self.context.saves.is_small() {
+                self.view.health.joined(Instant::now());
+                if self.game.context.saves.is_small() {
                     self.timers.save_soon();
                 }
-                self.watch_connection(&player, entry.connection.clone());
+                self.work.push(watch_connection(&player, entry.connection.clone()));
                 self.send_response(&player, entry).await;
             }
             Err(error) => self.refuse(&player, error, entry).await,
@@ -50,13 +50,13 @@ impl RoomActor {
 
     /// Starts a reconnect by asking the registry to verify the session token, or to take it in place of the seat's.
     /// The room keeps running meanwhile.
-    pub(in crate::room::actor) fn ask_reconnect(&mut self, entry: SeatEntry, replaces: bool) {
+    pub(crate) fn ask_reconnect(&mut self, entry: SeatEntry, replaces: bool) {
         let seat_id = entry.seat_id;
         let present = self.core().player_on_seat(seat_id);
         if present.as_ref().is_some_and(|player| player.has_newer_connection_than(&entry.connection))
             || self.core().applicants.lock().contains_key(&seat_id)
             || self.gate.holds_kick_of(seat_id)
-            || !self.absent.returning.insert(seat_id)
+            || !self.seats.returning.insert(seat_id)
         {
             let busy = "this session is being resumed by another connection: try again".to_owned();
             let _ = entry.reply.send(Err(JoinError::Unavailable(busy)));
@@ -84,14 +84,14 @@ impl RoomActor {
     }
 
     /// Handles the registry's answer to [`ask_reconnect`](Self::ask_reconnect).
-    pub(in crate::room::actor) async fn finish_reconnect(&mut self, returned: Returned) {
+    pub(crate) async fn finish_reconnect(&mut self, returned: Returned) {
         let Returned { entry, was_here, replaces, answer } = returned;
-        self.absent.returning.remove(&entry.seat_id);
+        self.seats.returning.remove(&entry.seat_id);
         let present = self.core().player_on_seat(entry.seat_id);
         match (answer, present) {
             (Ok(former), Some(player)) if replaces => {
                 if let Some(token) = former.seat.token.filter(|token| *token != entry.token.hash()) {
-                    self.end_former_token(&player, token);
+                    self.seats.end_former_token(&player, token);
                 }
                 self.resume(player, entry).await;
             }
@@ -103,33 +103,32 @@ impl RoomActor {
             (Ok(_), Some(player)) => self.resume(player, entry).await,
             // The seat is reserved, or the player joined after the last snapshot and is missing from the restored room.
             (Ok(grant), None) if !was_here => {
-                self.include_in_rollback(entry.seat_id);
+                self.rollback.include(entry.seat_id);
                 let arrival = entry.connection.arrival();
-                let data = if self.is_undone_join(&entry) { arrival.parsed_player_data() } else { Value::Null };
+                let data = if self.rollback.has_undone_join(&entry.connection, &self.game.context) {
+                    arrival.parsed_player_data()
+                } else {
+                    Value::Null
+                };
                 self.admit(PlayerJoin { player_id: grant.seat.player_id, data, entry }, Way::Token).await;
             }
             (Ok(_), None) if self.gate.holds_kick_of(entry.seat_id) => _ = entry.reply.send(Err(seat_is_being_freed())),
             (Ok(_), None) => {
-                self.free(entry.seat_id);
+                self.seats.free(entry.seat_id);
                 let _ = entry.reply.send(Err(session_over()));
             }
             (Err(error), present) => {
                 if !was_here && matches!(error, AdapterError::Timeout(_)) {
                     // The registry may have confirmed the seat.
-                    self.keep_seat_for_retry(entry.seat_id);
+                    self.seats.keep_seat_for_retry(entry.seat_id);
                 }
                 self.refuse_reconnect(entry, error, present, replaces).await;
             }
         }
     }
 
-    /// Lets a confirmed seat without a player expire, unless its token is used again.
-    pub(super) fn keep_seat_for_retry(&self, seat_id: SeatId) {
-        self.release(seat_id, millis(self.core().config.reconnect_grace).max(MOVE_GRACE_MS));
-    }
-
     async fn resume(&mut self, player: Player, entry: SeatEntry) {
-        self.absent.away.remove(&entry.seat_id);
+        self.seats.away.remove(&entry.seat_id);
         entry.connection.set_arrival(Arrival { has_returned: true, ..entry.connection.arrival() });
         let text = entry.token.text(&self.core().room_id);
         let older = player.connect(entry.connection.clone(), text);
@@ -144,7 +143,7 @@ impl RoomActor {
         self.env.sessions.enter_room(player.id(), self.handle.clone());
         let Some(outcome) = self.run_hook(Hook::Reconnected(&player)).await else { return };
         if is_new {
-            self.watch_connection(&player, entry.connection.clone());
+            self.work.push(watch_connection(&player, entry.connection.clone()));
         }
         self.send_response(&player, entry).await;
         self.check(outcome).await;
@@ -173,7 +172,7 @@ impl RoomActor {
             other => JoinError::Unavailable(other.to_string()),
         };
         // A Redis shard can be down while heartbeats succeed.
-        if let Some(grace) = self.absent.away.get_mut(&entry.seat_id).filter(|_| error.is_temporary()) {
+        if let Some(grace) = self.seats.away.get_mut(&entry.seat_id).filter(|_| error.is_temporary()) {
             grace.restart(&self.env.host.lease);
         }
         let _ = entry.reply.send(Err(refused));
@@ -184,10 +183,10 @@ impl RoomActor {
         let core = self.handle.core();
         let player = core.new_player(player_id, entry.seat_id, entry.connection.arrival().order(data));
         core.insert(player.clone());
-        if self.is_undone_join(entry) {
+        if self.rollback.has_undone_join(&entry.connection, &self.game.context) {
             player.set_counts(Counts::default());
-            player.set_rollback(Some(self.rollback_id()));
-            if let Some(mut log) = self.context.recent().lock() {
+            player.set_rollback(Some(self.rollback.id()));
+            if let Some(mut log) = self.game.context.recent().lock() {
                 log.backdate_seat(player.id());
             }
         }
@@ -198,56 +197,11 @@ impl RoomActor {
         player
     }
 
-    /// Whether a player that the room lacks has joined before, and not only had its seat reserved.
-    fn is_undone_join(&self, entry: &SeatEntry) -> bool {
-        entry.connection.arrival().remembers && self.has_rolled_back()
-    }
-
-    /// Sends the join or reconnect response to an admitted player, ahead of the messages that the hook sent.
-    async fn send_response(&mut self, player: &Player, entry: SeatEntry) {
-        self.note_entry();
-        self.start_grace_of_others();
-        self.plan_game_timer();
-        self.context.with_calls(|calls| calls.set_room_idle(false));
-        let has_sent_state = self.context.state_sent_to.take().is_some_and(|sent_to| sent_to == *player.id());
-        // Godot's addons from before `listShifts` would then return from the join without signalling that state.
-        let announces_state = has_sent_state && entry.connection.reads_list_shifts();
-        if !self.is_still_owner().await {
-            // Drop the reply channel, so that the caller looks up the room's new owner.
-            return;
-        }
-        let joined = JoinedRoom {
-            room_id: self.core().room_id.clone(),
-            player_id: player.id().clone(),
-            session_token: entry.token.text(&self.core().room_id),
-            shows_state: announces_state || self.room.is_game(),
-            is_script: self.script.is_some(),
-        };
-        if let Some(response) = (entry.respond)(&joined) {
-            entry.connection.send(response);
-        }
-        self.tell_player_of_rollback(player, &entry.connection);
-        let _ = entry.reply.send(Ok(joined));
-    }
-
-    /// Watches a player's connection, and notifies the room's loop when the connection closes. A watcher is needed
-    /// because the code that closes the connection may not know the player's id yet. Call only once per connection,
-    /// even if the player reconnects on the same connection.
-    pub(super) fn watch_connection(&self, player: &Player, connection: Connection) {
-        let player_id = player.id().clone();
-        let closing = player.closing(connection.clone());
-        self.work.push(Box::pin(async move {
-            closing.await;
-            Done::Closed { player_id, connection }
-        }));
-    }
-
     /// Refuses a player, because `on_join` returned an error.
     async fn refuse(&mut self, player: &Player, error: RoomError, entry: SeatEntry) {
-        self.core().remove(player.id());
-        self.env.sessions.remove(player.id(), self.core());
+        self.seats.unseat(player.id());
         self.core().outbox.discard(entry.connection.id());
-        self.free(entry.seat_id);
+        self.seats.free(entry.seat_id);
         let refusal = match &error {
             RoomError::Panicked(_) => JoinError::Internal("the room failed during the join".to_owned()),
             refused => JoinError::Refused { room_id: self.core().room_id.clone(), reason: refused.to_string() },
@@ -257,4 +211,39 @@ impl RoomActor {
             self.check(Err(error)).await;
         }
     }
+
+    /// Sends the join or reconnect response to an admitted player, ahead of the messages that the hook sent.
+    async fn send_response(&mut self, player: &Player, entry: SeatEntry) {
+        self.first_use.note_entry(&mut self.seats.empty);
+        self.seats.start_grace_of_others();
+        self.timers.plan_game_timer(&mut self.game.context);
+        self.game.context.with_calls(|calls| calls.set_room_idle(false));
+        let has_sent_state = self.game.context.state_sent_to.take().is_some_and(|sent_to| sent_to == *player.id());
+        // Godot's addons from before `listShifts` would then return from the join without signalling that state.
+        let announces_state = has_sent_state && entry.connection.reads_list_shifts();
+        if !self.is_still_owner().await {
+            // Drop the reply channel, so that the caller looks up the room's new owner.
+            return;
+        }
+        let mut joined =
+            self.game.joined(player.id().clone(), entry.token.text(&self.core().room_id), self.script.is_some());
+        joined.shows_state |= announces_state;
+        if let Some(response) = (entry.respond)(&joined) {
+            entry.connection.send(response);
+        }
+        self.rollback.tell_player(player, &entry.connection);
+        let _ = entry.reply.send(Ok(joined));
+    }
+}
+
+/// Watches a player's connection, and notifies the room's loop when the connection closes. A watcher is needed
+/// because the code that closes the connection may not know the player's id yet. Call only once per connection,
+/// even if the player reconnects on the same connection.
+pub(super) fn watch_connection(player: &Player, connection: Connection) -> BoxFuture<'static, Done> {
+    let player_id = player.id().clone();
+    let closing = player.closing(connection.clone());
+    Box::pin(async move {
+        closing.await;
+        Done::Closed { player_id, connection }
+    })
 }

@@ -2,6 +2,7 @@
 //!
 //! | file | job |
 //! |---|---|
+//! | `seats` | who has a seat, and how long it waits |
 //! | `admitting` | the game's check before a join |
 //! | `seat_check` | removes restored players who have no seat, before a newcomer enters |
 //! | `joining` | joins and reconnects |
@@ -12,14 +13,17 @@
 //! | `spectators` | clients without a seat |
 //! | `restored_seats` | keeps the seats of absent players after a restore |
 //! | `rollback` | tells players that the state is older than what they saw |
+//! | `notices` | tells clients that the room stops for them |
 
 mod admitting;
-pub(super) mod desertion;
+mod desertion;
 pub(super) mod endings;
 mod joining;
 mod leaving;
+pub(super) mod notices;
 pub(super) mod restored_seats;
 mod returning;
 pub(super) mod rollback;
 mod seat_check;
+pub(super) mod seats;
 mod spectators;

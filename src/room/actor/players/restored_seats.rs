@@ -7,24 +7,25 @@ use std::{pin::pin, sync::Arc, time::Duration};
 
 use tokio::time::sleep;
 
+use super::{desertion::Desertion, seats::Seats};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, retry},
     model::SeatConfirmation,
-    room::{Player, actor::RoomActor, core::RoomCore, environment::Environment},
+    room::{Player, core::RoomCore, environment::Environment},
     util::task::{join_all, spawn},
 };
 
 /// Players who return within this time confirm their seats themselves, and wait behind no other write.
 const DELAY: Duration = Duration::from_millis(200);
 
-impl RoomActor {
-    pub(in crate::room::actor) fn confirm_restored_seats_soon(&mut self) {
-        self.absent.desertion = super::desertion::Desertion::None;
-        if self.absent.away.is_empty() {
+impl Seats {
+    pub(crate) fn confirm_restored_seats_soon(&mut self) {
+        self.desertion = Desertion::None;
+        if self.away.is_empty() {
             return;
         }
         let env = Arc::clone(&self.env);
-        let core = Arc::clone(self.handle.core_arc());
+        let core = Arc::clone(&self.core);
         spawn(async move {
             sleep(DELAY).await;
             let attempts = retry(|| async {
@@ -37,7 +38,7 @@ impl RoomActor {
 }
 
 /// Confirms the seats of the players who have not returned yet. Skips seats that the registry refuses.
-pub(in crate::room::actor) async fn confirm_restored_seats(env: &Environment, core: &RoomCore) -> AdapterResult<()> {
+pub(crate) async fn confirm_restored_seats(env: &Environment, core: &RoomCore) -> AdapterResult<()> {
     let is_awaited = |player: Player| !player.connected();
     if !core.players().into_iter().any(is_awaited) {
         return Ok(());

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::seats::Seats;
 use crate::{
     model::{KeptLogin, SeatId, TokenHash},
     protocol::REPLACED,
@@ -30,7 +31,7 @@ impl RoomActor {
         self.core().applicants.lock().remove(&join.entry.seat_id);
         if is_undone {
             // A crash has undone this device's join, and another one has joined since.
-            self.turn_away(join.entry, way, session_over());
+            self.seats.turn_away(join.entry, way, session_over());
         } else {
             self.return_to_seat(join).await;
         }
@@ -38,7 +39,7 @@ impl RoomActor {
     }
 
     /// Also frees the seat that the join has taken or reserved.
-    pub(in crate::room::actor) async fn return_to_seat(&mut self, PlayerJoin { player_id, entry, .. }: PlayerJoin) {
+    pub(crate) async fn return_to_seat(&mut self, PlayerJoin { player_id, entry, .. }: PlayerJoin) {
         let core = self.core();
         // Only a token has given such a connection this id, and that is the key to one seat.
         let may_return = |player: &Player| {
@@ -51,7 +52,7 @@ impl RoomActor {
         let is_spare =
             core.player_on_seat(entry.seat_id).is_none() && !core.applicants.lock().contains_key(&entry.seat_id);
         if is_spare && entry.seat_id != SeatId::OWN {
-            self.release(entry.seat_id, 0);
+            self.seats.release(entry.seat_id, 0);
         }
         let seat_id = player.seat_id();
         let adapter = Arc::clone(&self.env.host.adapter);
@@ -70,10 +71,12 @@ impl RoomActor {
         self.remove(&player_id, reason).await;
         let _ = entry.reply.send(Err(seat_is_being_freed()));
     }
+}
 
+impl Seats {
     /// Tells a device that returns with the seat's former token that it was replaced.
-    pub(super) fn end_former_token(&self, player: &Player, token: TokenHash) {
-        let mut endings = Endings::new(self.core(), LastView::default());
+    pub(crate) fn end_former_token(&self, player: &Player, token: TokenHash) {
+        let mut endings = Endings::new(&self.core, LastView::default());
         endings.players.push(PlayerEnding {
             player_id: player.id().clone(),
             seat_id: player.seat_id(),
@@ -84,6 +87,6 @@ impl RoomActor {
             rollback: None,
             left: left_message(player.room_id(), REPLACED, false),
         });
-        endings.keep(&self.env, self.core());
+        endings.keep(&self.env, &self.core);
     }
 }

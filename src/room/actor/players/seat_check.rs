@@ -4,9 +4,11 @@
 
 use std::{collections::BTreeSet, future::ready, sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use serde_json::Value;
 use tokio::time::timeout;
 
+use super::seats::Seats;
 use crate::{
     adapter::{AdapterError, retry},
     connection::disconnect_cause::DisconnectCause,
@@ -25,24 +27,8 @@ use crate::{
 const READ_LIMIT: Duration = Duration::from_secs(2);
 
 impl RoomActor {
-    pub(super) fn needs_seat_check(&self) -> bool {
-        self.core().is_full() || !self.not_back_since_restore().is_empty()
-    }
-
-    /// The room keeps running during the check.
-    pub(super) fn begin_seat_check(&self, join: PlayerJoin, way: Way, admission: Value) {
-        self.core().applicants.lock().insert(join.entry.seat_id, way);
-        let env = Arc::clone(&self.env);
-        let room_id = self.core().room_id.clone();
-        let epoch = self.core().epoch();
-        self.work.push(Box::pin(async move {
-            let seated = timeout(READ_LIMIT, seated_players(&env, &room_id, &join.player_id)).await.ok().flatten();
-            Done::SeatsChecked(Box::new(SeatCheck { join, way, admission, epoch, seated }))
-        }));
-    }
-
-    pub(in crate::room::actor) async fn finish_seat_check(&mut self, check: SeatCheck) {
-        let mut gone = self.not_back_since_restore();
+    pub(crate) async fn finish_seat_check(&mut self, check: SeatCheck) {
+        let mut gone = self.seats.not_back_since_restore();
         gone.retain(|player| check.seated.as_ref().is_some_and(|seated| !seated.contains(player.id())));
         if !gone.is_empty() {
             for player in gone {
@@ -54,17 +40,45 @@ impl RoomActor {
         let SeatCheck { join, way, admission, epoch, seated } = check;
         let seat_id = join.entry.seat_id;
         let Some(join) = self.unless_seated(join, way).await else { return };
-        match self.refusal_after_seat_check(seated.as_ref(), epoch) {
+        match self.seats.refusal_after_seat_check(seated.as_ref(), epoch) {
             None => {
                 self.join(join, admission).await;
                 self.core().applicants.lock().remove(&seat_id);
             }
-            Some(refusal) => self.turn_away(join.entry, way, refusal),
+            Some(refusal) => self.seats.turn_away(join.entry, way, refusal),
         }
+    }
+}
+
+async fn seated_players(env: &Environment, room_id: &RoomId, newcomer: &PlayerId) -> Option<BTreeSet<PlayerId>> {
+    let read = retry(|| async {
+        let seated = env.host.adapter.players(room_id).await?;
+        // A local read may be out of date, and then proves nothing about the others.
+        let is_current = seated.contains(newcomer);
+        is_current.then_some(seated).ok_or_else(|| AdapterError::Unavailable("a seat is not listed yet".to_owned()))
+    });
+    Some(read.await.ok()?.into_iter().collect())
+}
+
+impl Seats {
+    pub(crate) fn needs_seat_check(&self) -> bool {
+        self.core.is_full() || !self.not_back_since_restore().is_empty()
+    }
+
+    /// The room keeps running during the check.
+    pub(crate) fn begin_seat_check(&self, join: PlayerJoin, way: Way, admission: Value) -> BoxFuture<'static, Done> {
+        self.core.applicants.lock().insert(join.entry.seat_id, way);
+        let env = Arc::clone(&self.env);
+        let room_id = self.core.room_id.clone();
+        let epoch = self.core.epoch();
+        Box::pin(async move {
+            let seated = timeout(READ_LIMIT, seated_players(&env, &room_id, &join.player_id)).await.ok().flatten();
+            Done::SeatsChecked(Box::new(SeatCheck { join, way, admission, epoch, seated }))
+        })
     }
 
     fn refusal_after_seat_check(&self, seated: Option<&BTreeSet<PlayerId>>, epoch: Epoch) -> Option<JoinError> {
-        let core = self.core();
+        let core = &self.core;
         let retry = || JoinError::Unavailable("the room cannot check its seats now: try again".to_owned());
         match seated {
             // After a move that has failed, the registry may no longer list the seat as joined.
@@ -81,18 +95,8 @@ impl RoomActor {
     }
 
     fn not_back_since_restore(&self) -> Vec<Player> {
-        let mut players = if self.absent.away.is_empty() { Vec::new() } else { self.core().players() };
+        let mut players = if self.away.is_empty() { Vec::new() } else { self.core.players() };
         players.retain(|player| player.disconnect_cause() == Some(DisconnectCause::RoomRestored));
         players
     }
-}
-
-async fn seated_players(env: &Environment, room_id: &RoomId, newcomer: &PlayerId) -> Option<BTreeSet<PlayerId>> {
-    let read = retry(|| async {
-        let seated = env.host.adapter.players(room_id).await?;
-        // A local read may be out of date, and then proves nothing about the others.
-        let is_current = seated.contains(newcomer);
-        is_current.then_some(seated).ok_or_else(|| AdapterError::Unavailable("a seat is not listed yet".to_owned()))
-    });
-    Some(read.await.ok()?.into_iter().collect())
 }

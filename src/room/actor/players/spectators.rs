@@ -2,11 +2,10 @@
 
 use serde_json::Value;
 
+use super::joining::watch_connection;
 use crate::room::{
-    JoinError, JoinedRoom,
+    JoinError,
     actor::{Hook, PlayerJoin, RoomActor, SeatEntry},
-    core::Ended,
-    output::packets::left_message,
 };
 
 impl RoomActor {
@@ -40,30 +39,12 @@ impl RoomActor {
             let _ = reply.send(Err(refusal));
             return;
         }
-        let joined = JoinedRoom {
-            room_id: core.room_id.clone(),
-            player_id,
-            session_token: String::new(),
-            shows_state: self.room.is_game(),
-            is_script: self.script.is_some(),
-        };
+        let joined = self.game.joined(player_id, String::new(), self.script.is_some());
         if let Some(response) = respond(&joined) {
             connection.send(response);
         }
-        self.tell_spectator_of_rollback(&connection);
+        self.rollback.tell_spectator(&connection);
         let _ = reply.send(Ok(joined));
-        self.watch_connection(&spectator, connection);
-    }
-
-    /// Notifies spectators that the room has ended here, unless their gateway reconnects them to the room's next owner.
-    pub(in crate::room::actor) fn dismiss_spectators(&self, ended: &Ended) {
-        let goes_on = ended.goes_on();
-        for spectator in self.core().spectators() {
-            let Some(connection) = spectator.connection() else { continue };
-            if !(goes_on && connection.gateway_reconnects()) {
-                connection.send(left_message(&self.core().room_id, &ended.to_string(), goes_on));
-            }
-            self.core().remove_spectator(connection.id());
-        }
+        self.work.push(watch_connection(&spectator, connection));
     }
 }

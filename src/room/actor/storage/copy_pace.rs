@@ -29,7 +29,7 @@ const HOOKS_BURST: u32 = 32;
 const SMALL_BYTES: usize = 16 * 1024;
 
 #[derive(Debug, Default)]
-pub(in crate::room::actor) struct CopyPace {
+pub(crate) struct CopyPace {
     hooks: Budget,
     cpu: Budget,
     owed_cpu: Budget,
@@ -59,25 +59,25 @@ impl CopyPace {
     }
 
     /// Makes a copy due before the first hook at which the room [can afford](Self::can_afford) it.
-    pub(in crate::room::actor) fn owe_copy(&mut self) {
+    pub(crate) fn owe_copy(&mut self) {
         self.is_owed = true;
     }
 
     /// Stays true until the next copy.
-    pub(in crate::room::actor) fn can_afford(&self, now: Instant) -> bool {
+    pub(crate) fn can_afford(&self, now: Instant) -> bool {
         self.owed_cpu.debt(now, OWED_CPU_BURST).is_zero()
     }
 
-    pub(in crate::room::actor) fn is_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         self.is_busy
     }
 
     /// How many hooks have begun since the last copy.
-    pub(in crate::room::actor) fn uncopied(&self, hooks_begun: u64) -> u64 {
+    pub(crate) fn uncopied(&self, hooks_begun: u64) -> u64 {
         hooks_begun - self.copied_hooks
     }
 
-    pub(in crate::room::actor) fn acknowledgement_wait(&self) -> Duration {
+    pub(crate) fn acknowledgement_wait(&self) -> Duration {
         ACKNOWLEDGEMENT_WAIT + self.cost * PAUSE_FACTOR
     }
 
@@ -95,7 +95,7 @@ impl CopyPace {
     }
 
     /// A state that was just restored needs no copy.
-    pub(super) fn restored(&mut self, hooks_begun: u64) {
+    pub(crate) fn restored(&mut self, hooks_begun: u64) {
         self.copied_hooks = hooks_begun;
     }
 }

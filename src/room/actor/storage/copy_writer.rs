@@ -24,7 +24,7 @@ const SAMPLE_EVERY: usize = 64;
 const WORDS_COST_FACTOR: u32 = 2;
 
 #[derive(Default)]
-pub(in crate::room::actor) struct CopyWriter {
+pub(crate) struct CopyWriter {
     words: Option<Box<Words>>,
     has_fallen_back: bool,
     json_bytes: usize,

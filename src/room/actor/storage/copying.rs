@@ -26,6 +26,7 @@ use crate::{
         actor::{
             RoomActor,
             hooks::guard::{HookOf, guard_call},
+            input::timers::Timers,
         },
         core::{Ended, RoomCore},
         environment::Environment,
@@ -37,8 +38,15 @@ use crate::{
 /// state crashes the server within this time, the next owner falls back to the older snapshot.
 const COPY_TRIAL: Duration = Duration::from_secs(1);
 
-/// Scheduling state for copying a room.
-pub(in crate::room::actor) struct Copying {
+/// Decides when a room is copied, and hands its copies to the standby.
+pub(crate) struct Copies {
+    env: Arc<Environment>,
+    core: Arc<RoomCore>,
+    /// `None` if this type makes no copies.
+    copying: Option<Box<Copying>>,
+}
+
+struct Copying {
     /// `None` if this server can have no standby.
     standby: Option<Arc<dyn Standby>>,
     core: Arc<RoomCore>,
@@ -46,7 +54,7 @@ pub(in crate::room::actor) struct Copying {
     /// Time of the first hook call after the standby's last copy.
     changed_at: Option<Instant>,
     not_before: Instant,
-    pub(in crate::room::actor) pace: CopyPace,
+    pace: CopyPace,
     writer: CopyWriter,
     /// The CPU time of the last snapshot; `None` if a snapshot would end with this process, and so is no use for a crash.
     snapshot_cost: Option<Duration>,
@@ -55,40 +63,12 @@ pub(in crate::room::actor) struct Copying {
 }
 
 impl Copying {
-    pub(in crate::room::actor) fn new(
-        env: &Environment,
-        core: &Arc<RoomCore>,
-        config: SaveConfig,
-    ) -> Option<Box<Self>> {
-        Some(Box::new(Self {
-            standby: env.host.standby.get().cloned(),
-            core: Arc::clone(core),
-            period: config.copy_period()?,
-            changed_at: None,
-            not_before: Instant::now(),
-            pace: CopyPace::default(),
-            writer: CopyWriter::default(),
-            snapshot_cost: env.host.adapter.outlives_process().then_some(Duration::ZERO),
-            is_on_trial: false,
-            failures: CopyFailures::default(),
-        }))
-    }
-
     fn has_standby(&self) -> bool {
         self.standby.as_ref().is_some_and(|standby| standby.exists())
     }
 
     fn next_moment(&self) -> Option<Instant> {
         Some(self.standby.as_ref()?.next_moment(&self.core.room_id, self.period, self.not_before.max(Instant::now())))
-    }
-
-    pub(super) fn snapshot_taken(&mut self, cost: Duration) {
-        self.snapshot_cost = self.snapshot_cost.and(Some(cost));
-    }
-
-    /// Call once the hooks of a restore have run.
-    pub(in crate::room::actor) fn restored(&mut self, context: &RoomContext) {
-        self.pace.restored(context.hooks_begun);
     }
 
     /// Writes a copy. Returns `None` if the state cannot be copied.
@@ -128,110 +108,71 @@ impl Drop for Copying {
     }
 }
 
-impl RoomActor {
+impl Copies {
+    pub(crate) fn new(env: &Arc<Environment>, core: &Arc<RoomCore>, config: SaveConfig) -> Self {
+        let copying = config.copy_period().map(|period| {
+            Box::new(Copying {
+                standby: env.host.standby.get().cloned(),
+                core: Arc::clone(core),
+                period,
+                changed_at: None,
+                not_before: Instant::now(),
+                pace: CopyPace::default(),
+                writer: CopyWriter::default(),
+                snapshot_cost: env.host.adapter.outlives_process().then_some(Duration::ZERO),
+                is_on_trial: false,
+                failures: CopyFailures::default(),
+            })
+        });
+        Self { env: Arc::clone(env), core: Arc::clone(core), copying }
+    }
+
     /// Whether another server keeps copies of this room.
-    pub(in crate::room::actor) fn has_standby(&self) -> bool {
+    pub(crate) fn has_standby(&self) -> bool {
         self.copying.as_ref().is_some_and(|copying| copying.has_standby())
     }
 
     /// Whether the room is being restored from a copy, or is still within `COPY_TRIAL`.
-    pub(in crate::room::actor) fn is_from_copy(&self) -> bool {
+    pub(crate) fn is_on_trial(&self) -> bool {
         self.copying.as_ref().is_some_and(|copying| copying.is_on_trial)
     }
 
     /// Schedules a copy for the standby, now or once the server has a standby, and until then a snapshot. Call whenever
     /// a hook may change the state.
-    pub(in crate::room::actor) fn copy_soon(&mut self) {
+    pub(crate) fn plan(&mut self, timers: &mut Timers) {
         let Some(copying) = self.copying.as_mut().filter(|copying| copying.changed_at.is_none()) else { return };
         // Set the flag first, so that a standby which arrives right after the check finds it.
         copying.core.awaits_standby.store(true, Ordering::Relaxed);
         if copying.is_on_trial || copying.has_standby() {
             copying.core.awaits_standby.store(false, Ordering::Relaxed);
             copying.changed_at = Some(Instant::now());
-            self.timers.copy = copying.next_moment();
+            timers.copy = copying.next_moment();
         } else {
-            self.save_in_place_of_copy();
+            self.save_in_place_of_copy(timers);
         }
     }
 
-    fn save_in_place_of_copy(&mut self) {
+    fn save_in_place_of_copy(&self, timers: &mut Timers) {
         let Some(cost) = self.copying.as_ref().and_then(|copying| copying.snapshot_cost) else { return };
-        self.timers.save_early(|within, now| {
-            let bytes = self.handle.core().stats.lock().state_bytes.unwrap_or(0);
+        timers.save_early(|within, now| {
+            let bytes = self.core.stats.lock().state_bytes.unwrap_or(0);
             self.env.host.early_saves.plan(bytes, cost, within, now)
         });
     }
 
-    /// Sends a copy to the standby when the copy timer fires.
-    pub(in crate::room::actor) async fn copy(&mut self) {
-        let Some(_permit) = self.wait_for_permit_and_lease("save").await else { return };
-        let Some(copying) = &mut self.copying else { return };
-        // Postpone the copy: no state may leave the room while a requested save is pending.
-        if self.context.saves.is_holding() {
-            self.timers.copy = copying.next_moment();
-            return;
-        }
-        self.timers.copy = None;
-        if std::mem::take(&mut copying.is_on_trial) {
-            self.timers.save_soon();
-        }
-        let follows = self.context.saves.possibly_stored().to_vec();
-        let Some(changed_at) = copying.changed_at.take().filter(|_| !follows.is_empty()) else { return };
-        let Some(standby) = copying.standby.clone() else { return };
-        let room = copying.core.room_epoch();
-        if !standby.keeps_copies() {
-            self.save_in_place_of_copy();
-        }
-        let began = Instant::now();
-        let content = self.take_copy(standby.takes_words(&room)).await;
-        let Some(copying) = &mut self.copying else { return };
-        copying.not_before = began + copying.writer.cost() * PAUSE_FACTOR;
-        if let Some(content) = content {
-            copying.failures.succeeded();
-            if standby.put(&room, NewCopy { follows, content, changed_at }) {
-                self.context.saves.copied();
-            }
-        } else if copying.failures.failed(Instant::now()) {
-            // The next snapshot fails too, and reports the error. A requested save would also discard held output.
-            self.timers.save_soon();
-        }
-    }
-
-    /// Whether the room should call [`copy_before_hook`](Self::copy_before_hook). Ask once for each item with hooks.
-    pub(in crate::room::actor) fn needs_copy_before_hook(&mut self) -> bool {
+    /// Whether the room should call `copy_before_hook`. Ask once for each item with hooks.
+    pub(crate) fn is_due_before_hook(&mut self, context: &RoomContext, timers: &Timers) -> bool {
         let Some(copying) = &mut self.copying else { return false };
-        let has_timer = self.timers.copy.is_some() && !copying.is_on_trial;
-        copying.pace.is_due(Instant::now(), self.context.hooks_begun, copying.period, has_timer)
-            && self.context.saves.may_keep_copy()
-    }
-
-    /// Takes a copy for the room itself. That can end the room's task: an earlier hook may have left a state whose
-    /// serialization panics.
-    pub(in crate::room::actor) async fn copy_before_hook(&mut self) {
-        if let Some(_permit) = self.wait_for_permit_and_lease("save").await {
-            self.take_copy(true).await;
-        }
-    }
-
-    /// Writes a copy, and keeps it.
-    async fn take_copy(&mut self, may_use_words: bool) -> Option<Bytes> {
-        let copying = self.copying.as_mut()?;
-        // Measure inside the guard, whose handover between threads is no cost of the copy.
-        let write = || copying.write(&*self.room, &self.context, may_use_words);
-        match guard_call(HookOf(self.handle.room_type(), "save"), write) {
-            Ok(content) => content.inspect(|content| self.context.saves.keep_copy(content.clone())),
-            Err(panic) => {
-                self.check(Err(panic)).await;
-                None
-            }
-        }
+        let has_timer = timers.copy.is_some() && !copying.is_on_trial;
+        copying.pace.is_due(Instant::now(), context.hooks_begun, copying.period, has_timer)
+            && context.saves.may_keep_copy()
     }
 
     /// Gives the standby the copy that the room will restart from, for a crash during the pause before that.
-    pub(in crate::room::actor) fn send_kept_copy(&self, content: Bytes, follows: SnapshotId) {
+    pub(crate) fn send_kept(&self, content: Bytes, follows: SnapshotId) {
         if let Some(standby) = self.standby().filter(|standby| standby.exists()) {
             let copy = NewCopy { follows: vec![follows], content, changed_at: Instant::now() };
-            standby.put(&self.core().room_epoch(), copy);
+            standby.put(&self.core.room_epoch(), copy);
         }
     }
 
@@ -240,53 +181,123 @@ impl RoomActor {
     }
 
     /// Deletes the standby's copy.
-    pub(in crate::room::actor) fn withdraw_copy(&self) {
+    pub(crate) fn withdraw(&self) {
         if let Some(standby) = self.standby() {
-            self.core().awaits_standby.store(false, Ordering::Relaxed);
-            standby.withdraw(&self.core().room_epoch());
+            self.core.awaits_standby.store(false, Ordering::Relaxed);
+            standby.withdraw(&self.core.room_epoch());
         }
     }
 
     /// Deletes the standby's copy unless the next owner needs it: ownership was lost, or the last save failed.
-    pub(in crate::room::actor) fn end_copying(&mut self, ended: &Ended) {
-        let is_unsaved = *ended == Ended::Parked && self.core().save_failure().is_some();
+    pub(crate) fn end(&mut self, ended: &Ended) {
+        let is_unsaved = *ended == Ended::Parked && self.core.save_failure().is_some();
         if !is_unsaved && !matches!(ended, Ended::Lost(_)) {
-            self.withdraw_copy();
+            self.withdraw();
         }
         self.copying = None;
     }
 
     /// Fetches the JSON of a copy that is newer than the snapshot, if a standby has one.
-    pub(in crate::room::actor) async fn fetch_copy(&mut self, snapshot: &RawSnapshot) -> Option<Bytes> {
+    pub(crate) async fn fetch(&mut self, snapshot: &RawSnapshot) -> Option<Bytes> {
         let copy = self.standby()?.fetch(&snapshot.room_id, SnapshotId::of(snapshot)).await?;
         Some(copy_as_json(&copy))
     }
 
     /// Reads a copy's JSON, and puts it on trial.
-    pub(in crate::room::actor) fn accept_copy(&mut self, copy: &Bytes) -> Option<(SnapshotContent, SavedLogins)> {
+    pub(crate) fn accept(&mut self, copy: &Bytes, context: &mut RoomContext) -> Option<(SnapshotContent, SavedLogins)> {
         let copying = self.copying.as_mut()?;
         let read = read_copy(copy).inspect_err(|error| {
             log_limited!(warn, room = %copying.core.room_id, %error, "a room's copy cannot be read: it goes on from its snapshot");
         });
         read.ok().inspect(|_| {
-            if !self.context.is_after_panic {
+            if !context.is_after_panic {
                 metrics::counter!("roomraft_rooms_restored_from_copy_total").increment(1);
             }
-            self.context.saves.keep_copy(copy.clone());
+            context.saves.keep_copy(copy.clone());
             copying.is_on_trial = true;
         })
     }
 
     /// Starts the `COPY_TRIAL` period. Call once the room is live.
-    pub(in crate::room::actor) fn begin_copy_trial(&mut self) {
+    pub(crate) fn begin_trial(&mut self, context: &RoomContext, timers: &mut Timers) {
         if let Some(copying) = self.copying.as_mut().filter(|copying| copying.is_on_trial) {
-            if self.context.is_after_panic {
+            if context.is_after_panic {
                 // This state has run here before, without a crash.
                 copying.is_on_trial = false;
             } else {
                 copying.not_before = Instant::now() + COPY_TRIAL;
             }
-            self.copy_soon();
+            self.plan(timers);
+        }
+    }
+
+    pub(super) fn snapshot_taken(&mut self, cost: Duration) {
+        if let Some(copying) = &mut self.copying {
+            copying.snapshot_cost = copying.snapshot_cost.and(Some(cost));
+        }
+    }
+
+    /// `None` if this type makes no copies.
+    pub(crate) fn pace(&mut self) -> Option<&mut CopyPace> {
+        Some(&mut self.copying.as_mut()?.pace)
+    }
+}
+
+impl RoomActor {
+    /// Sends a copy to the standby when the copy timer fires.
+    pub(crate) async fn copy(&mut self) {
+        let Some(_permit) = self.wait_for_permit_and_lease("save").await else { return };
+        let Some(copying) = &mut self.copies.copying else { return };
+        // Postpone the copy: no state may leave the room while a requested save is pending.
+        if self.game.context.saves.is_holding() {
+            self.timers.copy = copying.next_moment();
+            return;
+        }
+        self.timers.copy = None;
+        if std::mem::take(&mut copying.is_on_trial) {
+            self.timers.save_soon();
+        }
+        let follows = self.game.context.saves.possibly_stored().to_vec();
+        let Some(changed_at) = copying.changed_at.take().filter(|_| !follows.is_empty()) else { return };
+        let Some(standby) = copying.standby.clone() else { return };
+        let room = copying.core.room_epoch();
+        if !standby.keeps_copies() {
+            self.copies.save_in_place_of_copy(&mut self.timers);
+        }
+        let began = Instant::now();
+        let content = self.take_copy(standby.takes_words(&room)).await;
+        let Some(copying) = &mut self.copies.copying else { return };
+        copying.not_before = began + copying.writer.cost() * PAUSE_FACTOR;
+        if let Some(content) = content {
+            copying.failures.succeeded();
+            if standby.put(&room, NewCopy { follows, content, changed_at }) {
+                self.game.context.saves.copied();
+            }
+        } else if copying.failures.failed(Instant::now()) {
+            // The next snapshot fails too, and reports the error. A requested save would also discard held output.
+            self.timers.save_soon();
+        }
+    }
+
+    /// Takes a copy for the room itself. That can end the room's task: an earlier hook may have left a state whose
+    /// serialization panics.
+    pub(crate) async fn copy_before_hook(&mut self) {
+        if let Some(_permit) = self.wait_for_permit_and_lease("save").await {
+            self.take_copy(true).await;
+        }
+    }
+
+    /// Writes a copy, and keeps it.
+    async fn take_copy(&mut self, may_use_words: bool) -> Option<Bytes> {
+        let copying = self.copies.copying.as_mut()?;
+        // Measure inside the guard, whose handover between threads is no cost of the copy.
+        let write = || copying.write(&*self.game.room, &self.game.context, may_use_words);
+        match guard_call(HookOf(self.handle.room_type(), "save"), write) {
+            Ok(content) => content.inspect(|content| self.game.context.saves.keep_copy(content.clone())),
+            Err(panic) => {
+                self.check(Err(panic)).await;
+                None
+            }
         }
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `saving` | takes and writes snapshots |
-//! | `last_save` | the save before a stop |
-//! | `paced_write` | that save's turn on a slow link |
+//! | `saving` | carries out the steps of a save |
+//! | `snapshots` | takes and writes snapshots |
+//! | `paced_write` | the last save's turn on a slow link |
 //! | `recovery` | offers a lost room to a backend that has lost it too |
 //! | `copying` | takes copies, for the room itself and for its standby |
 //! | `copy_pace` | whether a copy precedes the next hook |
@@ -16,8 +16,8 @@ mod copy_failures;
 mod copy_pace;
 mod copy_writer;
 pub(super) mod copying;
-mod last_save;
 mod paced_write;
 pub(super) mod record;
-mod recovery;
-pub(super) mod saving;
+pub(super) mod recovery;
+mod saving;
+pub(super) mod snapshots;

@@ -2,18 +2,19 @@
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use crate::{
     adapter::{AdapterError, AdapterResult},
-    model::RoomUpdate,
+    model::{RoomEpoch, RoomState, RoomUpdate},
     registry::Rejection,
     room::{
         actor::{Done, RoomActor, input::command::Vacancy, is_loss},
         core::{Ended, RoomCore},
         environment::Environment,
     },
-    util::{log_limit::log_limited, task::spawn_attached},
+    util::task::spawn_attached,
 };
 
 /// How long to wait before a failed update is sent again.
@@ -23,62 +24,73 @@ const VACANCY_RETRY: Duration = Duration::from_secs(1);
 
 /// The desired state of the room's registry record.
 #[derive(Debug, Default)]
-pub(in crate::room::actor) struct Record {
+pub(crate) struct Record {
     /// Changes that are not sent yet.
-    pub(in crate::room::actor) update: RoomUpdate,
+    pub(crate) update: RoomUpdate,
     /// Whether the game has locked the room, ignoring changes that the gate still holds.
-    pub(in crate::room::actor) is_locked: bool,
+    pub(crate) is_locked: bool,
     /// Whether a record update or a vacancy check is in flight. Only one runs at a time, because both may lock the
     /// room.
-    pub(in crate::room::actor) is_busy: bool,
+    pub(crate) is_busy: bool,
 }
 
 impl Record {
-    pub(in crate::room::actor) fn change(&mut self, update: RoomUpdate) {
+    pub(crate) fn change(&mut self, update: RoomUpdate) {
         self.is_locked = update.is_locked.unwrap_or(self.is_locked);
         self.update = merged(std::mem::take(&mut self.update), update);
+    }
+
+    /// Takes the changes to send now, one update at a time.
+    pub(crate) fn next_update(&mut self) -> Option<RoomUpdate> {
+        if self.is_busy || self.update == RoomUpdate::default() {
+            return None;
+        }
+        self.is_busy = true;
+        Some(std::mem::take(&mut self.update))
+    }
+
+    /// Takes the registry's answer. Returns an error that sending the update again would not mend.
+    pub(crate) fn updated(&mut self, update: RoomUpdate, answer: AdapterResult<()>) -> AdapterResult<()> {
+        self.is_busy = false;
+        if answer.as_ref().is_err_and(AdapterError::is_temporary) {
+            self.update = merged(update, std::mem::take(&mut self.update));
+            return Ok(());
+        }
+        answer
+    }
+
+    /// Takes the answer to a vacancy check, and returns how the room ends, if it does.
+    pub(crate) fn vacant(&mut self, answer: &AdapterResult<Vacancy>, is_unneeded: bool) -> Option<Ended> {
+        self.is_busy = false;
+        match answer {
+            Ok(Vacancy::Free) if is_unneeded => return Some(Ended::Disposed("the last player has left".to_owned())),
+            Ok(Vacancy::Taken) => {}
+            Err(error) if is_loss(error) => return Some(Ended::Lost(error.to_string())),
+            Ok(_) | Err(_) => self.restore_lock(),
+        }
+        None
+    }
+
+    /// Sends the game's own lock again, after a vacancy check that may have locked the room.
+    pub(crate) fn restore_lock(&mut self) {
+        self.update.is_locked.get_or_insert(self.is_locked);
+    }
+
+    /// The update that parks the room. It includes a pending change of the lock, which could not follow.
+    pub(crate) fn parked(&self, is_locked: bool) -> RoomUpdate {
+        let is_locked = (self.is_busy || self.update.is_locked.is_some()).then_some(is_locked);
+        RoomUpdate { state: Some(RoomState::Parked), is_locked, ..RoomUpdate::default() }
     }
 }
 
 impl RoomActor {
-    /// Sends pending changes to the registry, one update at a time.
-    pub(in crate::room::actor) fn push_update(&mut self) {
-        if self.record.is_busy || self.record.update == RoomUpdate::default() {
-            return;
-        }
-        self.record.is_busy = true;
-        let update = std::mem::take(&mut self.record.update);
-        let env = Arc::clone(&self.env);
-        let room = self.core().room_epoch();
-        self.work.push(Box::pin(async move {
-            let answer = env.host.adapter.update_room(&room, update.clone()).await;
-            if answer.as_ref().is_err_and(AdapterError::is_temporary) {
-                tokio::time::sleep(RETRY).await;
-            }
-            Done::Updated { update, answer }
-        }));
-    }
-
-    pub(in crate::room::actor) fn updated(&mut self, update: RoomUpdate, answer: AdapterResult<()>) {
-        self.record.is_busy = false;
-        match answer {
-            Ok(()) => {}
-            Err(error) if error.is_temporary() => {
-                let newer = std::mem::take(&mut self.record.update);
-                self.record.update = merged(update, newer);
-            }
-            Err(error) if is_loss(&error) => self.ending.set(Ended::Lost(error.to_string())),
-            Err(error) => log_limited!(error, room = %self.core().room_id, %error, "the room's update was refused"),
-        }
-    }
-
     /// Asks the registry whether every seat is free.
-    pub(in crate::room::actor) fn ask_vacancy(&mut self) {
-        if !self.empty.begin_vacancy_check(Instant::now() + VACANCY_RETRY, &self.env.host.lease) {
+    pub(crate) fn ask_vacancy(&mut self) {
+        if !self.seats.empty.begin_vacancy_check(Instant::now() + VACANCY_RETRY, &self.env.host.lease) {
             return;
         }
-        self.context.with_calls(|calls| calls.set_room_idle(true));
-        if self.record.is_busy || !self.absent.returning.is_empty() || self.context.has_open_requests() {
+        self.game.context.with_calls(|calls| calls.set_room_idle(true));
+        if self.record.is_busy || self.seats.has_returning() || self.game.context.has_open_requests() {
             return;
         }
         self.record.is_busy = true;
@@ -91,26 +103,22 @@ impl RoomActor {
         };
         self.work.push(Box::pin(async move { Done::Vacant(in_own_task(ask).await) }));
     }
+}
 
-    pub(in crate::room::actor) fn vacant(&mut self, answer: &AdapterResult<Vacancy>) {
-        self.record.is_busy = false;
-        match answer {
-            Ok(Vacancy::Free) if self.core().player_count() == 0 && !self.context.has_open_requests() => {
-                self.ending.set(Ended::Disposed("the last player has left".to_owned()));
-            }
-            Ok(Vacancy::Taken) => {}
-            Err(error) if is_loss(error) => self.ending.set(Ended::Lost(error.to_string())),
-            Ok(_) | Err(_) => {
-                // The vacancy check may have locked the room. Restore the lock state that the game has set.
-                self.record.update.is_locked.get_or_insert(self.record.is_locked);
-            }
+pub(crate) fn send_update(env: &Arc<Environment>, room: RoomEpoch, update: RoomUpdate) -> BoxFuture<'static, Done> {
+    let env = Arc::clone(env);
+    Box::pin(async move {
+        let answer = env.host.adapter.update_room(&room, update.clone()).await;
+        if answer.as_ref().is_err_and(AdapterError::is_temporary) {
+            tokio::time::sleep(RETRY).await;
         }
-    }
+        Done::Updated { update, answer }
+    })
 }
 
 /// Runs registry calls in a separate task. The calls hold a concurrency permit that other rooms need. If the calls ran
 /// in the room's task, a slow hook would stall them and keep the permit from the other rooms.
-pub(super) async fn in_own_task<T: Send + 'static>(
+pub(crate) async fn in_own_task<T: Send + 'static>(
     calls: impl Future<Output = AdapterResult<T>> + Send + 'static,
 ) -> AdapterResult<T> {
     // The task is aborted when the room ends.
@@ -120,7 +128,7 @@ pub(super) async fn in_own_task<T: Send + 'static>(
 
 /// Checks whether every seat is free. Locks the room before the final seat count, so that no player can take a seat
 /// before the room ends.
-pub(in crate::room::actor) async fn is_vacant(env: &Environment, core: &RoomCore) -> AdapterResult<Vacancy> {
+pub(crate) async fn is_vacant(env: &Environment, core: &RoomCore) -> AdapterResult<Vacancy> {
     env.host.seat_releases.flush().await;
     let permit = env.host.registry_permits.ending().await;
     env.host.with_permit(permit, &core.room_id, pin!(lock_if_vacant(env, core))).await
@@ -146,7 +154,7 @@ async fn seats_free(env: &Environment, core: &RoomCore) -> AdapterResult<bool> {
 }
 
 /// Merges two updates; if both set a field, the newer one wins.
-pub(in crate::room::actor) fn merged(older: RoomUpdate, newer: RoomUpdate) -> RoomUpdate {
+pub(crate) fn merged(older: RoomUpdate, newer: RoomUpdate) -> RoomUpdate {
     RoomUpdate {
         is_locked: newer.is_locked.or(older.is_locked),
         metadata: newer.metadata.or(older.metadata),
@@ -165,5 +173,27 @@ mod tests {
         let newer = RoomUpdate { is_locked: Some(false), ..RoomUpdate::default() };
         let both = merged(older, newer);
         assert_eq!((both.is_locked, both.max_players, both.metadata), (Some(false), Some(4), None));
+    }
+
+    #[test]
+    fn failed_update_is_sent_again_behind_newer_changes() {
+        let mut record = Record::default();
+        record.change(RoomUpdate { is_locked: Some(true), max_players: Some(4), ..RoomUpdate::default() });
+        let sent = record.next_update().unwrap();
+        record.change(RoomUpdate { is_locked: Some(false), ..RoomUpdate::default() });
+        assert_eq!(record.next_update(), None, "one at a time");
+        record.updated(sent, Err(AdapterError::Unavailable("down".to_owned()))).unwrap();
+        let again = record.next_update().unwrap();
+        assert_eq!((again.is_locked, again.max_players), (Some(false), Some(4)));
+    }
+
+    #[test]
+    fn room_that_stays_after_a_vacancy_check_is_unlocked_again() {
+        let mut record = Record::default();
+        assert_eq!(record.vacant(&Ok(Vacancy::Taken), true), None);
+        assert_eq!(record.next_update(), None);
+        assert_eq!(record.vacant(&Ok(Vacancy::Free), false), None);
+        assert_eq!(record.next_update().unwrap().is_locked, Some(false));
+        assert!(matches!(record.vacant(&Ok(Vacancy::Free), true), Some(Ended::Disposed(_))));
     }
 }

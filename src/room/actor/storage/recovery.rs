@@ -8,10 +8,10 @@ use std::{
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    adapter::{LeaseGap, LostRoom, RawSnapshot, Recovery, RunOrigin, retry},
+    adapter::{self, LeaseGap, LostRoom, RawSnapshot, RunOrigin, retry},
     host::lost_rooms::UnstoredRoom,
     model::{NewRoom, RoomType, RoomTypeSpec},
-    room::{Player, actor::RoomActor, entry::token::SessionToken, environment::Environment},
+    room::{Player, actor::game::Game, core::RoomCore, entry::token::SessionToken, environment::Environment},
     util::{log_limit::log_limited, task::spawn},
 };
 
@@ -20,19 +20,30 @@ const RECOVERY_MAX: Duration = Duration::from_secs(30);
 /// How long its players wait for the disk.
 const KEEPING_MAX: Duration = Duration::from_secs(1);
 
-impl RoomActor {
+pub(crate) struct Recovery {
+    env: Arc<Environment>,
+    core: Arc<RoomCore>,
+    /// What the room was restored from, and when. Only set on a backend that can lose data.
+    origin: Option<(RunOrigin, Instant)>,
+}
+
+impl Recovery {
+    pub(crate) fn new(env: &Arc<Environment>, core: &Arc<RoomCore>) -> Self {
+        Self { env: Arc::clone(env), core: Arc::clone(core), origin: None }
+    }
+
     /// Call before the first hook, which may change the lock or the metadata.
-    pub(in crate::room::actor) fn note_origin(&mut self, snapshot: &RawSnapshot) {
+    pub(crate) fn note_origin(&mut self, snapshot: &RawSnapshot) {
         if self.env.host.adapter.is_remote() {
-            let origin = RunOrigin::of(snapshot, self.core().is_locked(), &self.core().metadata());
-            self.transfer.origin = Some((origin, Instant::now()));
+            let origin = RunOrigin::of(snapshot, self.core.is_locked(), &self.core.metadata());
+            self.origin = Some((origin, Instant::now()));
         }
     }
 
     /// Call before the players are told, so that they find the room when they reconnect.
-    pub(in crate::room::actor) async fn recover_if_forgotten(&mut self) {
+    pub(crate) async fn recover_if_forgotten(&self, game: &mut Game, is_locked: bool) {
         let env = Arc::clone(&self.env);
-        let Some(lost) = env.host.adapter.is_remote().then(|| self.as_lost()).flatten() else { return };
+        let Some(lost) = env.host.adapter.is_remote().then(|| self.as_lost(game, is_locked)).flatten() else { return };
         let room = &lost.snapshot.room_id;
         let attempts = retry(|| async {
             env.host
@@ -44,12 +55,14 @@ impl RoomActor {
                 .await
         });
         let reason = match timeout(RECOVERY_MAX, attempts).await {
-            Ok(Ok(Recovery::Needless)) => return,
-            Ok(Ok(Recovery::Stored)) => {
+            Ok(Ok(adapter::Recovery::Needless)) => return,
+            Ok(Ok(adapter::Recovery::Stored)) => {
                 log_limited!(warn, %room, "Redis had lost a running room: it is saved again, and restarts");
                 return;
             }
-            Ok(Ok(Recovery::Refused)) => "Redis has lost data, and the room may have gone on or ended since".to_owned(),
+            Ok(Ok(adapter::Recovery::Refused)) => {
+                "Redis has lost data, and the room may have gone on or ended since".to_owned()
+            }
             Ok(Err(error)) => error.to_string(),
             Err(_) => "Redis is unavailable".to_owned(),
         };
@@ -58,24 +71,24 @@ impl RoomActor {
     }
 
     /// Call when a room that is to be parked has to wait for the backend or the lease, which may never return.
-    pub(in crate::room::actor) fn note_waiting_state(&self) {
-        let core = self.core();
+    pub(crate) fn note_waiting_state(&self, game: &Game, is_locked: bool) {
+        let core = &self.core;
         // A closing room may have the state that a panic has left.
         if core.has_started()
             && !core.is_closing.load(Ordering::Acquire)
-            && let Ok(snapshot) = self.next_snapshot()
+            && let Ok(snapshot) = game.next_snapshot()
         {
-            self.note_last_state(&snapshot);
+            self.note_last_state(&snapshot, is_locked);
         }
     }
 
     /// Call before a room's last save, so that its state can become a file if the save does not succeed.
-    pub(super) fn note_last_state(&self, snapshot: &RawSnapshot) {
-        let core = self.core();
+    pub(crate) fn note_last_state(&self, snapshot: &RawSnapshot, is_locked: bool) {
+        let core = &self.core;
         let Some(room_type) = self.recorded_type() else { return };
         self.env.host.lost_rooms.note_last_state(UnstoredRoom {
             room_type,
-            is_locked: self.record.is_locked,
+            is_locked,
             metadata: core.metadata(),
             epoch: core.epoch(),
             snapshot: snapshot.clone(),
@@ -84,7 +97,7 @@ impl RoomActor {
 
     /// The type in the room's record, which also says whether the room is private.
     fn recorded_type(&self) -> Option<RoomType> {
-        let core = self.core();
+        let core = &self.core;
         if core.is_private && !core.saved_type.kind().has_fixed_id() {
             core.room_type.private()
         } else {
@@ -93,9 +106,9 @@ impl RoomActor {
     }
 
     /// Uses the stored state, because no hook may run any more. `None` if the room was never saved.
-    fn as_lost(&self) -> Option<LostRoom> {
-        let core = self.core();
-        let (id, content) = self.context.saves.last_stored()?;
+    fn as_lost(&self, game: &Game, is_locked: bool) -> Option<LostRoom> {
+        let core = &self.core;
+        let (id, content) = game.context.saves.last_stored()?;
         let room_type = self.recorded_type()?;
         let spec = RoomTypeSpec { max_players: core.max_players(), metadata: core.metadata(), ..core.config.spec() };
         let room_id = core.room_id.clone();
@@ -108,14 +121,14 @@ impl RoomActor {
             server_id: self.env.host.server_id.clone(),
             epoch: core.epoch(),
             created_at: core.created_at,
-            origin: self.transfer.origin.filter(|_| self.has_state).map(|(origin, _)| origin),
-            confirmed_at: saved_at.max(self.transfer.origin.map(|(_, restored_at)| restored_at)),
+            origin: self.origin.filter(|_| game.has_state).map(|(origin, _)| origin),
+            confirmed_at: saved_at.max(self.origin.map(|(_, restored_at)| restored_at)),
             lease_gap: self.env.host.lease.last_gap().and_then(|gap| {
                 Some(LeaseGap { start: of_boot(gap.start)?, renewed_at: gap.renewed_at.and_then(of_boot) })
             }),
             has_own_max_players: spec.max_players != core.config.max_players || spec.metadata.queue().is_some(),
             record: NewRoom { room_id: Some(room_id.clone()), ..NewRoom::new(room_type, spec) },
-            is_locked: self.record.is_locked,
+            is_locked,
             seats: players.iter().map(|player| (player.seat_id(), player.id().clone(), token(player))).collect(),
             logins: Player::logins(&players),
             // The standby's copy applies only to a snapshot with the same version and timestamp.
