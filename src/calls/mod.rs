@@ -4,7 +4,7 @@
 //! |---|---|
 //! | messages between servers | `peers`, `health_finding` |
 //! | messages to rooms, which may sleep or not exist yet | `waker`, `single`, `reserved` |
-//! | what travels in a request | `request`, `room_request`, `answer` |
+//! | what travels in a request | `request`, `answer` |
 //! | its transport and retries | `dispatcher` |
 //! | when its target may forget it | `receipts` |
 //! | those of scripts, which go through the backlog | `durable` |
@@ -18,7 +18,6 @@ pub(crate) mod peers;
 pub(crate) mod receipts;
 pub(crate) mod request;
 pub(crate) mod reserved;
-pub(crate) mod room_request;
 pub(crate) mod services;
 pub(crate) mod single;
 pub(crate) mod waker;

@@ -3,8 +3,9 @@
 use std::{any::Any, fmt, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use super::{answer::Outcome, room_request::RoomRequest, services::PendingCall};
+use super::{answer::Outcome, services::PendingCall};
 use crate::{
     model::{PlayerId, RoomId},
     protocol::{RequestError, check_readable},
@@ -149,4 +150,36 @@ impl fmt::Debug for OpenRequest {
 /// Generates a random client name, which scopes a sequence of request ids.
 pub(crate) fn new_client() -> String {
     format!("{:016x}", rand::random::<u64>())
+}
+
+/// A [request](crate::guide::messages#between-rooms) sent to a room by another room or by code outside any room.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RoomRequest {
+    pub(crate) sender: Option<RoomId>,
+    pub(crate) target: RoomId,
+    pub(crate) request_type: String,
+    pub(crate) data: Value,
+    pub(crate) is_durable: bool,
+}
+
+impl RoomRequest {
+    /// The room that sent the request; `None` if it came from outside a room.
+    pub fn sender(&self) -> Option<&RoomId> {
+        self.sender.as_ref()
+    }
+
+    /// The room that receives the request.
+    pub fn target(&self) -> &RoomId {
+        &self.target
+    }
+
+    /// The request's type.
+    pub fn request_type(&self) -> &str {
+        &self.request_type
+    }
+
+    /// The request's data.
+    pub fn data(&self) -> &Value {
+        &self.data
+    }
 }

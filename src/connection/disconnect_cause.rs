@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Why a player is not connected: see [`Player::disconnect_cause`](super::Player::disconnect_cause).
+/// Why a player is not connected: see [`Player::disconnect_cause`](crate::room::Player::disconnect_cause).
 // Relay frames encode the variants by position, so a new one needs a new frame version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

@@ -2,7 +2,7 @@
 //!
 //! | subject | files |
 //! |---|---|
-//! | whether this server may act, and how long it could not | `lease_deadline`, `outages` |
+//! | whether this server may act, and how long it could not | `lease_deadline` |
 //! | whose turn it is to tick, restore or write | `tick_slots`, `tick_pacing`, `snapshot_groups`, `early_saves`, `restore_queue`, `registry_permits`, `last_saves`, `script_types`, `priority_semaphore` |
 //! | how many rooms fit into the memory | `memory`, `memory_estimate` |
 //! | the seats that players have left | `seat_releases` |
@@ -23,7 +23,6 @@ pub(crate) mod lost_rooms;
 pub(crate) mod memory;
 mod memory_estimate;
 pub(crate) mod migration;
-mod outages;
 pub(crate) mod priority_semaphore;
 pub(crate) mod registry_permits;
 pub(crate) mod restore_queue;
@@ -42,7 +41,7 @@ use std::{
 
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
-use self::{
+pub(crate) use self::{
     crash_markers::CrashMarkers, departures::Departures, dev_mode::DevMode, early_saves::EarlySaves,
     failed_admissions::FailedAdmissions, last_saves::LastSaves, lease_deadline::LeaseDeadline, lost_rooms::LostRooms,
     memory::Memory, migration::LeftToOthers, registry_permits::RegistryPermits, restore_queue::RestoreQueue,

@@ -16,7 +16,7 @@ use crate::{
     manager::entry::policy::SENDINGS_MAX,
     model::{Metadata, NewServer, ServerEpoch, ServerId, ServerLoad, ServerRegistration, ServerStatus, ServerUpdate},
     registry::Rejection,
-    room::{JoinError, environment::Environment},
+    room::{Environment, JoinError},
     util::task::spawn,
 };
 

@@ -9,9 +9,8 @@ use crate::{
     model::{PlayerId, RoomId, RoomType},
     protocol::PlayerInput,
     room::{
-        ConnectionId, RoomError, RoomHandle,
+        ConnectionId, PlayerMessage, RoomError, RoomHandle,
         actor::{Leaver, RoomCommand},
-        player_message::PlayerMessage,
     },
 };
 

@@ -13,7 +13,7 @@ use crate::{
         ServerEpoch, TokenHash,
     },
     registry::{Rejection, limits::RELEASES_MAX},
-    room::{JoinError, Redirect, RoomHandle, entry::token::SessionToken},
+    room::{JoinError, Redirect, RoomHandle, SessionToken},
     util::task::{join_all, spawn},
 };
 

@@ -24,9 +24,9 @@ use super::{
 use crate::{
     calls::services::CallingRoom,
     clock::Clock,
-    connection::{Connection, ConnectionId, Outgoing},
-    host::{crash_markers::MarkerRef, shared_values::SharedValues},
+    host::{SharedValues, crash_markers::MarkerRef},
     model::{Epoch, Metadata, PlayerId, RoomEpoch, RoomId, RoomKind, RoomRegistration, RoomType, RoomUpdate, SeatId},
+    room::{Connection, ConnectionId, Outgoing},
     util::key_order::Ordered,
 };
 

@@ -14,9 +14,9 @@ use super::{
     player_message::PlayerMessage,
 };
 use crate::{
-    connection::ConnectionId,
     host::migration::Forwarded,
     model::{Epoch, Metadata, PlayerId, RoomId, RoomType},
+    room::ConnectionId,
     util::{log_limit::log_limited, task::spawn},
 };
 

@@ -7,10 +7,10 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::sampling::Sampling;
 use crate::{
-    connection::{Connection, ConnectionId},
     host::migration::Forwarded,
     model::PlayerId,
     protocol::PlayerInput,
+    room::{Connection, ConnectionId},
 };
 
 static SAMPLING: Sampling = Sampling::new();
@@ -101,7 +101,7 @@ impl PlayerMessage {
 
 /// Lets a gateway forget its messages up to this one, when it is dropped.
 #[derive(Debug)]
-pub(super) struct HandledReport {
+pub(crate) struct HandledReport {
     tracker: Arc<Unhandled>,
     number: u64,
 }

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
 use super::Player;
-use crate::{connection::Connection, model::PlayerId};
+use crate::{model::PlayerId, room::Connection};
 
 /// The time from an answer to the next ping.
 const PING_AFTER: Duration = Duration::from_millis(3500);

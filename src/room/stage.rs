@@ -14,12 +14,13 @@ use crate::{
     adapter::MemoryAdapter,
     calls::waker::Waker,
     clock::Clock,
-    connection::{Connection, SendQueue, arrival::Arrival},
-    host::{lease_deadline::LeaseDeadline, shared_values::SharedValues},
+    connection::arrival::Arrival,
+    host::{LeaseDeadline, SharedValues},
     model::{
         Epoch, InvalidId, Metadata, NewRoom, NewServer, PlayerId, RoomId, RoomRegistration, RoomType, SeatId, ServerId,
         ServerRegistration,
     },
+    room::{Connection, SendQueue},
     util::key_order::Ordered,
 };
 

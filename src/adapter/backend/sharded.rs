@@ -17,7 +17,7 @@ calls!(
         }
         /// Returns once that is so.
         async fn until_stalled(&self, room_id: &RoomId) {
-            std::future::pending().await
+            std::future::pending::<()>().await;
         }
         /// Whether some master answers, but takes no writes.
         fn has_paused_master(&self) -> bool {

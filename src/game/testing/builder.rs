@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::{
     calls::services::{Handler, ServiceTable},
     game::{Room, TestRoom},
-    host::shared_values::SharedValues,
+    host::SharedValues,
     model::RoomId,
     room::{ServiceError, ServiceRequest},
 };

@@ -15,7 +15,7 @@ use super::{requests::TestRequests, seen::Seen, warnings::Warnings, work::TestWo
 use crate::{
     clock::Clock,
     game::{Room, definition::Settings, hosted::Hosted, saved},
-    host::shared_values::SharedValues,
+    host::SharedValues,
     model::{KeptLogin, Login, Metadata, PlayerId, SavedLogins},
     protocol::message::MISSED,
     room::{

@@ -8,7 +8,7 @@ use super::room::START_MS;
 use crate::{
     clock::Clock,
     game::{Room, TestRoom, definition::Versions, saved},
-    host::shared_values::SharedValues,
+    host::SharedValues,
     model::{RoomSnapshot, SavedLogins},
     protocol::lenient,
 };

@@ -12,9 +12,8 @@ use super::{
     session::Session,
 };
 use crate::{
-    connection::Connection,
     model::{Names, Public, RoomId, SeatId, ServerId},
-    room::{JoinError, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder, entry::token::SessionToken},
+    room::{Connection, JoinError, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder, SessionToken},
     util::key_order::KeyOrder,
 };
 

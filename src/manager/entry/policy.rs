@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::{
     model::RoomId,
-    room::{JoinError, entry::Redirect},
+    room::{JoinError, Redirect},
 };
 
 /// Maximum number of consecutive join attempts that may fail because the room has just ended or filled up.

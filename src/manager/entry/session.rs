@@ -13,17 +13,12 @@ use crate::{
         reserved::FORWARDED,
         waker::{IfMissing, send_internal},
     },
-    connection::{Connection, ConnectionId},
     host::migration::Forwarded,
     model::RoomId,
     protocol::message::{ERROR, REQUEST},
     room::{
-        JoinedRoom, Player, RoomHandle,
-        actor::Leaver,
-        core::Ended,
-        environment::Environment,
-        player_message::{PlayerMessage, Unhandled},
-        requests::reject,
+        Connection, ConnectionId, Ended, Environment, JoinedRoom, Player, PlayerMessage, RoomHandle, actor::Leaver,
+        player_message::Unhandled, requests::reject,
     },
 };
 

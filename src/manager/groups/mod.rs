@@ -31,7 +31,7 @@ use crate::{
     },
     protocol::lenient,
     registry::Rejection,
-    room::{GroupRequest, GroupSeats, JoinError, entry::token::SessionToken},
+    room::{GroupRequest, GroupSeats, JoinError, SessionToken},
     util::{gather::Gather, task::spawn_detached},
 };
 

@@ -20,7 +20,7 @@ use crate::{
     },
     model::{PlayerId, Preferences, Public, RoomId, RoomRegistration, RoomState, SeatId, SeatRequest, SeatTarget},
     registry::limits,
-    room::{GroupRequest, GroupSeats, JoinError, entry::token::SessionToken},
+    room::{GroupRequest, GroupSeats, JoinError, SessionToken},
     util::{
         crash_point::crash_point,
         gather::Gather,

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use super::table::RoomTable;
 use crate::{
     adapter::Recipient,
-    host::lease_deadline::LeaseDeadline,
+    host::LeaseDeadline,
     model::{RoomId, ServerId},
     room::actor::MAILBOX_CAPACITY,
 };

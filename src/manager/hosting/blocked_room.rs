@@ -12,10 +12,8 @@ use parking_lot::Mutex;
 use super::{Hosting, table::ExitGuard};
 use crate::{
     room::{
-        RoomHandle,
+        Ended, Environment, RoomCore, RoomHandle,
         actor::{HOOK_LIMIT, Mailbox, Stop, WeakMailbox, park_failed, unregister},
-        core::{Ended, RoomCore},
-        environment::Environment,
         faults::watchdog::{Supervisor, WatchedRoom},
         left_message,
     },

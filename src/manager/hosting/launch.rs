@@ -17,10 +17,8 @@ use crate::{
     manager::room_types::Definition,
     model::{RoomRegistration, RoomState, SavedLogins, ServerEpoch},
     room::{
-        JoinError, RoomContext, RoomHandle,
+        Ended, Environment, JoinError, RoomContext, RoomCore, RoomHandle,
         actor::{MAILBOX_CAPACITY, Mailbox, RoomActor, RoomReceivers, Start, leave_to_others, unregister},
-        core::{Ended, RoomCore},
-        environment::Environment,
         faults::watchdog::in_hook,
         output::outbox::Outbox,
         saves::health::SaveHealth,

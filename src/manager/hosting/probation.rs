@@ -9,10 +9,7 @@ use crate::{
     host::crash_markers::Marker,
     model::RoomRegistration,
     registry::{Evidence, Probation, Verdict},
-    room::{
-        core::{Ended, RoomCore},
-        environment::Environment,
-    },
+    room::{Ended, Environment, RoomCore},
     util::task::spawn,
 };
 

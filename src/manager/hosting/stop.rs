@@ -8,7 +8,7 @@ use super::Hosting;
 use crate::{
     adapter::{AdapterResult, Consistency},
     model::{RoomQuery, RoomState, RoomUpdate, ServerEpoch},
-    room::{RoomHandle, actor::Stop, core::Ended},
+    room::{Ended, RoomHandle, actor::Stop},
     util::{log_limit::log_limited, task::join_all},
 };
 

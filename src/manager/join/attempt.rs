@@ -21,9 +21,8 @@ use crate::{
         ServerEpoch, encoding::address_hash,
     },
     room::{
-        Connection, GroupRequest, JoinError, JoinOutcome, JoinRequest, JoinTarget, Redirect,
+        Connection, GroupRequest, JoinError, JoinOutcome, JoinRequest, JoinTarget, Redirect, SessionToken,
         actor::{PlayerJoin, RoomCommand},
-        entry::token::SessionToken,
     },
 };
 

@@ -35,10 +35,8 @@ use crate::{
     },
     model::{PlayerId, RoomId, RoomState, SeatId, ServerEpoch, encoding::address_hash::of_player},
     room::{
-        JoinError, JoinOutcome, JoinRequest, Redirect, Responder, RoomHandle,
+        Ended, JoinError, JoinOutcome, JoinRequest, Redirect, Responder, RoomHandle, SessionToken,
         actor::{Leaver, RoomCommand, SeatEntry},
-        core::Ended,
-        entry::token::SessionToken,
     },
     util::task::spawn_detached,
 };

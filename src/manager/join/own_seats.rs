@@ -13,9 +13,8 @@ use crate::{
     },
     model::{Metadata, PlayerId, RoomId, RoomRegistration, RoomType, SeatId, ServerEpoch},
     room::{
-        JoinError, Redirect, RoomHandle,
+        JoinError, Redirect, RoomHandle, SessionToken,
         actor::{PlayerJoin, RoomCommand},
-        entry::token::SessionToken,
     },
     util::{log_limit::log_limited, task::spawn},
 };

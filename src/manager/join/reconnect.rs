@@ -17,8 +17,8 @@ use crate::{
     },
     model::{RoomId, ServerEpoch, ServerId},
     room::{
-        Connection, JoinError, JoinOutcome, Redirect, Responder, RoomHandle, actor::RoomCommand, endings,
-        entry::token::SessionToken, error::session_over,
+        Connection, JoinError, JoinOutcome, Redirect, Responder, RoomHandle, SessionToken, actor::RoomCommand, endings,
+        error::session_over,
     },
 };
 

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Copies, frame::Wanted};
 use crate::{
-    host::standby::Standby,
+    host::Standby,
     model::NodeId,
     partners::{Partners, roster::ASKED_FOR, stream},
     quic::{QuicError, write_frame},

@@ -44,7 +44,10 @@ use tokio::{
 
 use super::{Partner, Partners};
 use crate::{
-    host::standby::{NewCopy, SnapshotId, Standby, copy_as_json},
+    host::{
+        Standby,
+        standby::{NewCopy, SnapshotId, copy_as_json},
+    },
     model::{RoomEpoch, RoomId},
 };
 use fetching::Request;

@@ -20,7 +20,10 @@ use tokio::{
 use super::outbox::Outbox;
 use crate::{
     adapter::{DistributedAdapter, MemoryAdapter},
-    host::standby::{NewCopy, SnapshotId, Standby},
+    host::{
+        Standby,
+        standby::{NewCopy, SnapshotId},
+    },
     model::{Epoch, RoomEpoch, RoomId},
     partners::{
         Kind, Partners, stream,

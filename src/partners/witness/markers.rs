@@ -11,7 +11,10 @@ use tracing::{debug, info};
 
 use super::{liveness_check::Evidence, messages::Nonce, port::OpenPort};
 use crate::{
-    host::crash_markers::{CrashMarkers, PartnerSocket, reports::report, table::MarkerTable},
+    host::{
+        CrashMarkers,
+        crash_markers::{PartnerSocket, reports::report, table::MarkerTable},
+    },
     partners::{Kind, Partner, Partners, stream},
     quic::{Hello, QuicError},
     util::backoff::Backoff,

@@ -10,15 +10,9 @@ use tracing::field::display;
 use crate::{
     model::PlayerId,
     room::{
-        AdmissionError, HostedRoom, JoinedRoom, LastView, PanickedCall, Player, RoomContext, RoomError, StateCheck,
-        Way,
-        actor::{
-            hooks::guard::{HookOf, guard_call},
-            input::command::PlayerJoin,
-        },
-        admission::AdmissionCheck,
-        core::RoomCore,
-        environment::Environment,
+        AdmissionCheck, AdmissionError, Environment, HostedRoom, JoinedRoom, LastView, PanickedCall, Player,
+        RoomContext, RoomCore, RoomError, StateCheck, Way,
+        actor::{HookOf, PlayerJoin, guard_call},
         faults::panic_reports::Failure,
     },
     util::log_limit::log_limited,
@@ -77,7 +71,7 @@ impl Game {
         Ok(self.guarded("admit", || self.room.hooks().check_admission(applicant))?)
     }
 
-    /// Logs a panic, and keeps what a test needs to repeat it. Call before another hook changes the state or the recorded cause.
+    /// Logs a panic, and keeps what a test needs to repeat it. Call before another hook changes the state or the cause.
     pub(crate) fn report_panic(&mut self, error: &RoomError) {
         let call = self.context.blame.take_panicked_call(error);
         let room = &self.core.room_id;

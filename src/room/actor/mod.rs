@@ -58,12 +58,12 @@ use crate::{
     connection::write_batch,
     host::memory::{Counted, Stage},
     model::PlayerId,
-    room::effect::Effect,
+    room::Effect,
     util::{lifo_slot, log_limit::log_limited},
 };
 use end::{empty_room::WhenEmpty, ended_room::EndedRoom, pending_end::PendingEnd, unused::FirstUse};
 use game::Game;
-use gate::{Activity, Gate, failing_view::FailingView, requests::SentRequests};
+use gate::{Activity, Gate, requests::SentRequests, view_health::FailingView};
 use hooks::{
     guard::{HookOf, guard_call},
     hook::Hook,
@@ -89,9 +89,9 @@ use storage::{
 
 pub(crate) use end::disposal::unregister;
 pub(crate) use hooks::hook::HOOK_LIMIT;
-pub(crate) use input::{
-    command::{Leaver, MAILBOX_CAPACITY, MoveOrder, MoveProgress, PlayerJoin, Purpose, RoomCommand, SeatEntry, Stop},
-    mailbox::{Mailbox, WeakMailbox},
+pub(crate) use input::command::{
+    Leaver, MAILBOX_CAPACITY, Mailbox, MoveOrder, MoveProgress, PlayerJoin, Purpose, RoomCommand, SeatEntry, Stop,
+    WeakMailbox,
 };
 pub(crate) use ownership::{
     move_in::{leave_to_others, park_failed},
@@ -464,7 +464,7 @@ impl RoomActor {
                 self.timers.group_snapshots(&self.env.host.snapshot_groups, bytes.unwrap_or(usize::MAX));
             }
             Item::Timer(Timer::EarlySnapshot) => {
-                Box::pin(self.perform(self.game.context.saves.interval_passed())).await
+                Box::pin(self.perform(self.game.context.saves.interval_passed())).await;
             }
             Item::Timer(Timer::Game) => Box::pin(self.fire_game_timer()).await,
             Item::Timer(Timer::Sleep) => Box::pin(self.try_to_sleep()).await,

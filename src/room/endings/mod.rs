@@ -36,10 +36,10 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter, retry_for},
     clock::millis,
-    connection::{Connection, Outgoing},
     model::{PlayerId, RoomId, SeatId, TokenHash},
     protocol::message::MISSED,
     registry::{ENDING_MARK, ENDING_MARK_MS, EndingRank, NewEndings, Rejection},
+    room::{Connection, Outgoing},
     util::{log_limit::log_limited, task::spawn},
 };
 
@@ -74,7 +74,7 @@ pub(crate) enum Received {
 
 /// The endings of players who are removed together, and share a state.
 #[derive(Debug)]
-pub(in crate::room) struct Endings {
+pub(crate) struct Endings {
     pub(crate) state: LastView,
     pub(crate) players: Vec<PlayerEnding>,
     /// Makes reconnects to the room wait.
@@ -82,7 +82,7 @@ pub(in crate::room) struct Endings {
 }
 
 #[derive(Debug)]
-pub(in crate::room) struct PlayerEnding {
+pub(crate) struct PlayerEnding {
     pub(crate) player_id: PlayerId,
     pub(crate) seat_id: SeatId,
     pub(crate) token: TokenHash,

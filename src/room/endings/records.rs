@@ -11,10 +11,9 @@ use super::{Ending, Endings, PlayerEnding, missed_message};
 use crate::{
     adapter::{AdapterResult, Backend},
     codec,
-    connection::Outgoing,
     model::{PlayerId, RoomId, SeatId, TokenHash},
     registry::EndingRank,
-    room::output::packets::restored_message,
+    room::{Outgoing, output::packets::restored_message},
     util::log_limit::log_limited,
 };
 

@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use super::JoinError;
 use crate::{
-    connection::{Connection, Outgoing},
     model::{
         InternalName, Metadata, Names, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatId, ServerId,
     },
+    room::{Connection, Outgoing},
     util::key_order::{InOrder, KeyOrder},
 };
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::{connection::disconnect_cause::DisconnectCause, room::Player};
+use crate::room::{DisconnectCause, Player};
 
 /// Clients can cause these lines in bulk. Those above `LINES_MAX` in a `PERIOD` are logged at DEBUG.
 const LINES_MAX: u64 = 600;

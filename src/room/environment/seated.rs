@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use crate::{
     model::{PlayerId, RoomId},
-    room::{RoomHandle, core::RoomCore},
+    room::{RoomCore, RoomHandle},
 };
 
 #[derive(Debug, Default)]

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::{
     model::RoomId,
-    room::core::{Ended, RoomCore},
+    room::{Ended, RoomCore},
     util::log_limit::log_limited,
 };
 

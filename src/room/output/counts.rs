@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::recent::{Log, RecentPacket};
 use crate::{
-    connection::Outgoing,
     protocol::{Acknowledgement, SendRange},
+    room::Outgoing,
     util::test_mode::NodeRng,
 };
 

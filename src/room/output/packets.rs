@@ -5,16 +5,12 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::{
-    connection::{Connection, Outgoing},
     model::{RoomId, RoomRegistration},
     protocol::{
         Acknowledgement, CAMEL_CASE, CallId, HANDLED, JoinRoomOutput, RedirectMessage, UNCERTAIN_SENDS,
         message::{LEFT, REDIRECT, RESTORED, ROOM_MESSAGE},
     },
-    room::{
-        JoinedRoom,
-        effect::{Effects, Problem},
-    },
+    room::{Connection, JoinedRoom, Outgoing, Problem, effect::Effects},
     state::Patch,
     util::json_text::message_json,
 };

@@ -11,17 +11,18 @@ use crate::{
         answer::{Outcome, RemoteAnswer, ReturnAddress},
         dispatcher::{RECEIPT, RemoteRequest},
         receipts::Receipt,
-        request::TIMEOUT_MAX,
-        room_request::RoomRequest,
+        request::{RoomRequest, TIMEOUT_MAX},
     },
-    connection::Outgoing,
     model::PlayerId,
     protocol::{
         RequestError, RequestMessage, lenient,
         message::{ERROR, RESPONSE},
         not_handled,
     },
-    room::{Effect, Player, Problem, RoomContext, RoomError, faults::panic_history, output::packets::written_message},
+    room::{
+        Effect, Outgoing, Player, Problem, RoomContext, RoomError, faults::panic_history,
+        output::packets::written_message,
+    },
     util::{json_text::message_json, log_limit::log_limited},
 };
 

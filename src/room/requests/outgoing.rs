@@ -13,18 +13,14 @@ use super::{
 use crate::{
     calls::{
         answer::Outcome,
-        request::{Callback, OpenRequest, Request, TIMEOUT_MAX, new_client},
-        room_request::RoomRequest,
+        request::{Callback, OpenRequest, Request, RoomRequest, TIMEOUT_MAX, new_client},
         services::{PendingCalls, Service, ServiceTable, Wait},
     },
     clock::millis,
     model::RoomId,
     protocol::RequestError,
     registry::CallContent,
-    room::{
-        Effect, RoomContext, Then,
-        work::{HookWork, Progress},
-    },
+    room::{Effect, HookWork, RoomContext, Then, work::Progress},
 };
 
 /// Default request timeout. Longer than a failover with the default lease of any backend.

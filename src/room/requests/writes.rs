@@ -13,7 +13,7 @@ use crate::{
     },
     model::RoomId,
     protocol::RequestError,
-    room::{Effect, Problem, RoomContext, core::RoomCore, output::packets::short_name},
+    room::{Effect, Problem, RoomContext, RoomCore, output::packets::short_name},
     util::log_limit::log_limited,
 };
 

@@ -86,7 +86,7 @@ pub(crate) enum Reason {
 
 /// A snapshot that the backend has not stored yet.
 #[derive(Debug)]
-pub(super) struct Unsaved {
+pub(crate) struct Unsaved {
     pub(crate) snapshot: RawSnapshot,
     inputs: u64,
     is_retry: bool,
@@ -94,7 +94,7 @@ pub(super) struct Unsaved {
 
 /// The next action for the room's task.
 #[derive(Debug)]
-pub(super) enum Step {
+pub(crate) enum Step {
     /// Capture the room's state and pass it to [`Saves::taken`].
     Take(Reason),
     /// Write the snapshot in the background and call [`Saves::written`].

@@ -23,9 +23,8 @@ use crate::{
     },
     model::RoomId,
     room::{
-        DrainReport, DrainedRoom, RoomFate, RoomHandle,
+        DrainReport, DrainedRoom, Ended, RoomFate, RoomHandle,
         actor::{Purpose, Stop},
-        core::Ended,
         saves::health::SaveFailure,
     },
     util::task::join_all,

@@ -11,7 +11,10 @@ use super::super::{
     trimming::Trimmer,
 };
 use crate::{
-    host::memory::{Counted, Memory, Stage},
+    host::{
+        Memory,
+        memory::{Counted, Stage},
+    },
     manager::OverloadPolicy,
     model::{
         Epoch, NewServer, Place, RoomType, RoomTypeSpec, ServerId, ServerLoad, ServerRegistration,

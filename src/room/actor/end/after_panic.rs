@@ -12,10 +12,11 @@ use crate::{
     clock::millis,
     model::RoomUpdate,
     room::{
+        Ended,
         actor::{
             Done, RoomActor, Stop,
             input::command::Vacancy,
-            ownership::move_in::park_failed,
+            park_failed,
             players::seats::MOVE_GRACE,
             storage::{
                 record::{is_vacant, merged},
@@ -23,7 +24,6 @@ use crate::{
             },
             wait_for_stop,
         },
-        core::Ended,
         faults::{panic_history::Verdict, restarts::Undone},
         saves::Step,
     },

@@ -9,11 +9,9 @@ use crate::{
     adapter::{Pauses, retry},
     calls::services::PendingCall,
     room::{
-        Effect, Player, RoomError,
-        actor::{Hook, Purpose, RoomActor, is_loss, players::notices, wait_for_abandon},
-        core::{Ended, RoomCore},
+        Effect, Ended, Environment, Player, RoomCore, RoomError,
+        actor::{Hook, Purpose, RoomActor, is_loss, notices, wait_for_abandon},
         endings::Endings,
-        environment::Environment,
     },
     util::log_limit::log_limited,
 };

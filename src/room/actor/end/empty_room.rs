@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::{host::lease_deadline::LeaseDeadline, room::actor::Countdown};
+use crate::{host::LeaseDeadline, room::actor::Countdown};
 
 /// The minimum time that a woken room stays awake, and the interval for checking whether it is idle.
 pub(crate) const LINGER: Duration = Duration::from_millis(500);

@@ -8,17 +8,13 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::{
     room::{
-        Effect,
+        Effect, Ended,
         actor::{
-            RoomActor,
-            game::Game,
+            Game, HookOf, RoomActor, RunningWork, WorkOutput,
             gate::{requests::ask_in_background, room_messages::RoomMessages},
-            hooks::{
-                guard::{HookOf, guard_call},
-                running_work::{RunningWork, WorkOutput, work_expired},
-            },
+            guard_call,
+            hooks::running_work::work_expired,
         },
-        core::Ended,
     },
     util::{log_limit::log_limited, task::spawn},
 };

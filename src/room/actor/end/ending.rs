@@ -2,13 +2,15 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{disposal::unregister, ended_room::EndedRoom, lost_room::notify_players_of_loss};
+use super::{disposal::unregister, ended_room::EndedRoom};
 use crate::{
     adapter::{AdapterError, retry},
     room::{
-        RoomError,
-        actor::{RoomActor, is_loss, leave_to_others, ownership::move_out::forward_to_new_owner, players::notices},
-        core::Ended,
+        Ended, RoomError,
+        actor::{
+            RoomActor, is_loss, leave_to_others, notices, ownership::move_out::forward_to_new_owner,
+            players::notices::notify_players_of_loss,
+        },
     },
     util::log_limit::log_limited,
 };
@@ -88,10 +90,10 @@ impl RoomActor {
                 unregister(&self.env, self.core(), reason).await;
             }
             Ended::Moved(owner) => {
-                forward_to_new_owner(&self.env, self.handle.core(), &self.receivers.mailbox, owner).await
+                forward_to_new_owner(&self.env, self.handle.core(), &self.receivers.mailbox, owner).await;
             }
             Ended::Panicked(_) => {
-                notices::tell_players(self.core(), "the room starts again from its last saved state", true)
+                notices::tell_players(self.core(), "the room starts again from its last saved state", true);
             }
             Ended::GivenUp(_) => notices::tell_players(self.core(), "the room has failed too often", false),
             Ended::Parked => notices::tell_players(self.core(), "the room waits for another server", true),

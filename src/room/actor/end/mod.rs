@@ -9,7 +9,6 @@
 //! | `ending` | the steps for each reason |
 //! | `disposal` | the last hooks, and the removal from the registry |
 //! | `after_panic` | restarts or parks the room |
-//! | `lost_room` | sends the players to a lost room's new owner |
 //! | `ended_room` | the closures that run after the end |
 
 mod after_panic;
@@ -17,7 +16,6 @@ pub(super) mod disposal;
 pub(super) mod empty_room;
 pub(super) mod ended_room;
 mod ending;
-mod lost_room;
 pub(super) mod pending_end;
 mod sleeping;
 pub(super) mod unused;

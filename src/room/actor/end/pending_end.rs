@@ -1,6 +1,6 @@
 //! Decides why a room ends, if several reasons come up while it handles one item.
 
-use crate::room::{MigrationError, core::Ended};
+use crate::room::{Ended, MigrationError};
 
 /// The reason for which the room will end after its current item.
 #[derive(Debug, Default)]

@@ -17,8 +17,8 @@ use crate::{
     clock::millis,
     model::{RoomUpdate, Sleep},
     room::{
+        Ended,
         actor::{Purpose, RoomActor, is_loss, wait_for_abandon},
-        core::Ended,
     },
     util::log_limit::log_limited,
 };

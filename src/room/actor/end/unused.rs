@@ -16,12 +16,10 @@ use crate::{
     adapter::{AdapterResult, retry},
     model::RoomKind,
     room::{
+        Ended, Environment, RoomCore,
         actor::{
-            Countdown, RoomActor, input::command::Vacancy, ownership::lease::StopRequests, storage::record::is_vacant,
-            wait_for_abandon,
+            Countdown, RoomActor, StopRequests, input::command::Vacancy, storage::record::is_vacant, wait_for_abandon,
         },
-        core::{Ended, RoomCore},
-        environment::Environment,
     },
     util::task::spawn,
 };

@@ -6,9 +6,8 @@ use super::{Activity, inputs::Input};
 use crate::{
     protocol::message::{REQUEST, STEP},
     room::{
-        Player, PlayerMessage, RoomContext,
-        actor::{Item, RoomActor, RoomCommand, hooks::hook::Hook},
-        core::Ended,
+        Ended, Player, PlayerMessage, RoomContext,
+        actor::{Hook, Item, RoomActor, RoomCommand},
     },
     util::key_order::KeyOrder,
 };

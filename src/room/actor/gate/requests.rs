@@ -11,12 +11,7 @@ use crate::{
         receipts::Receipts,
         request::OpenRequest,
     },
-    room::{
-        RoomContext,
-        actor::Done,
-        core::{Ended, RoomCore},
-        environment::Environment,
-    },
+    room::{Ended, Environment, RoomContext, RoomCore, actor::Done},
     util::{
         log_limit::log_limited,
         task::{spawn, spawn_detached},

@@ -11,7 +11,10 @@ use tokio::{
 use crate::{
     calls::waker::Waker,
     model::RoomId,
-    room::effect::{Effects, MessageToRoom, Problem},
+    room::{
+        Problem,
+        effect::{Effects, MessageToRoom},
+    },
     util::{log_limit::log_limited, task::spawn},
 };
 

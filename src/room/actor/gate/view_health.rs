@@ -1,4 +1,4 @@
-//! Decides what follows from a shared view that fails. Pure: time is passed in.
+//! Decides what follows from a shared view that fails, and reports it.
 //!
 //! A healthy view may fail for a while: in an empty room, before the first tick, or until a second player has joined.
 //!
@@ -11,6 +11,15 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+use crate::{
+    health::{HealthProblem, ProblemGuard, ProblemKind},
+    model::RoomKind,
+    room::{
+        JoinError, Player, RoomCore, RoomError, Way,
+        actor::{Game, SeatEntry},
+    },
+};
 
 /// How long the clients wait for their first state.
 const NEWCOMER_WAIT: Duration = Duration::from_secs(10);
@@ -72,6 +81,53 @@ impl ViewHealth {
 
     pub(super) fn refuses_joins(&self, now: Instant) -> bool {
         self.refuses_from.is_some_and(|from| from <= now)
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct FailingView {
+    pub(crate) health: ViewHealth,
+    /// Lists the view in the server's status until it is dropped.
+    problem: Option<ProblemGuard>,
+}
+
+impl FailingView {
+    /// Call once the saved players are in the room.
+    pub(crate) fn restored(&mut self, core: &RoomCore) {
+        let restore = Restore { has_players: core.player_count() > 0, awaits_tick: core.config.tick_rate > 0 };
+        self.health = ViewHealth::restored(restore);
+    }
+
+    /// Takes the outcome of showing the state.
+    pub(crate) fn note(&mut self, game: &Game, shown: &Result<(), RoomError>) {
+        let Some(error) = shown.as_ref().err().filter(|_| game.context.has_failed_shared_view) else {
+            self.health = ViewHealth::default();
+            self.problem = None;
+            return;
+        };
+        let core = &game.core;
+        let failure = Failure {
+            has_connected_player: core.players().iter().any(Player::connected),
+            is_public: core.saved_type.kind() == RoomKind::Ordinary && !core.is_private,
+        };
+        if !self.health.failed(failure, Instant::now()) {
+            self.problem = None;
+        } else if self.problem.is_none() {
+            self.problem = Some(game.env.host.health.report(HealthProblem {
+                kind: ProblemKind::FailingView,
+                room_id: Some(core.room_id.clone()),
+                message: format!("its players get no state since its restore, so fix the view or roll back: {error}"),
+            }));
+        }
+    }
+
+    /// Returns the answer to a new player who would get no state. A join by type then tries another room.
+    pub(crate) fn refusal(&self, core: &RoomCore, entry: &SeatEntry, way: Way) -> Option<JoinError> {
+        let is_new = way == Way::Join && entry.seat_id.team().is_none();
+        (is_new && self.health.refuses_joins(Instant::now())).then(|| JoinError::Refused {
+            room_id: core.room_id.clone(),
+            reason: "the room cannot show its state: see the server's log".to_owned(),
+        })
     }
 }
 

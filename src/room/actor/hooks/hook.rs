@@ -1,6 +1,6 @@
-//! Runs a room's hooks. The room's task calls hooks only through this module.
+//! Runs a room's hooks, and hands their errors to `on_error`. The room's task calls hooks only through this module.
 
-use std::{any::Any, time::Duration};
+use std::{any::Any, fmt::Display, time::Duration};
 
 use futures_util::FutureExt;
 use serde_json::Value;
@@ -12,10 +12,11 @@ use super::{
 use crate::{
     model::PlayerId,
     room::{
-        Player, RoomError,
-        actor::{RoomActor, game::Game},
+        Player, Problem, RoomCore, RoomError,
+        actor::{Game, RoomActor},
         faults::panic_reports::Failure,
     },
+    util::log_limit::log_limited,
 };
 
 /// Hook timeout. A running hook blocks joins, leaves and the room's shutdown.
@@ -87,6 +88,43 @@ impl RoomActor {
             self.check(outcome).await;
         }
     }
+
+    /// Passes a hook's error to `on_error`. A panic or timeout ends the room's task.
+    pub(crate) async fn check(&mut self, outcome: Result<(), RoomError>) {
+        if let Err(error) = outcome {
+            Box::pin(self.handle_error(error)).await;
+        }
+    }
+
+    async fn handle_error(&mut self, error: RoomError) {
+        if error.is_fatal() {
+            self.game.context.saves.end();
+            // The report has the room's state.
+            if let Some(_permit) = self.wait_for_permit("save").await {
+                self.game.report_panic(&error);
+            }
+        }
+        let handled = self.run_hook(Hook::Error(&error)).await.unwrap_or(Ok(()));
+        let fatal = [Some(&error), handled.as_ref().err()].into_iter().flatten().find(|error| error.is_fatal());
+        if let Some(fatal) = fatal {
+            if !error.is_fatal() {
+                self.game.report_panic(fatal);
+            }
+            self.game.context.saves.end();
+            self.game.context.blame.panicked();
+            self.ending.set_panicked(fatal.to_string());
+        }
+    }
+
+    /// Like [`check`](Self::check), but for a recurring operation: reports only the first error in a series of
+    /// failures.
+    pub(crate) async fn check_once(&mut self, problem: Problem, outcome: Result<(), RoomError>) {
+        match outcome {
+            Ok(()) => self.core().effects.resolve(&problem),
+            Err(error) if error.is_fatal() => self.check(Err(error)).await,
+            Err(error) => self.core().effects.report(problem, || error),
+        }
+    }
 }
 
 impl Game {
@@ -138,4 +176,12 @@ impl Game {
             _ => self.has_state,
         }
     }
+}
+
+/// Logs and counts a failure to save the room's state. Use when the state itself is the cause, so retries cannot help.
+pub(crate) fn report_unsavable(core: &RoomCore, error: &impl Display) {
+    let room = &core.room_id;
+    let room_type = &core.saved_type;
+    log_limited!(error, %room, %room_type, %error, "a room's state cannot be saved: a crash or a move loses its progress");
+    metrics::counter!("roomraft_unsavable_states_total").increment(1);
 }

@@ -5,11 +5,9 @@
 //! | `hook` | runs one hook, while this server owns the room |
 //! | `guard` | turns panics and timeouts into errors |
 //! | `permits` | limits a script's slow hooks |
-//! | `errors` | `on_error` and the log |
 //! | `senders` | charges a sender for a panic |
 //! | `running_work` | the futures of `wait_for` |
 
-pub(super) mod errors;
 pub(super) mod guard;
 pub(super) mod hook;
 pub(super) mod permits;

@@ -11,11 +11,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::guard::panicked;
 use crate::room::{
-    RoomError,
-    core::RoomCore,
-    environment::Environment,
+    Environment, HookWork, RoomCore, RoomError, WORK_AFTER_END,
     faults::watchdog::{WORK, WatchedRoom, in_hook},
-    work::{HookWork, Progress, WORK_AFTER_END},
+    work::Progress,
 };
 
 pub(crate) struct RunningWork {

@@ -9,7 +9,7 @@ use crate::{
     protocol::message::{ERROR, REQUEST},
     room::{
         Player, RoomError,
-        actor::game::Game,
+        actor::Game,
         faults::{
             blame::Origin,
             panic_history::{Input, JOIN, Refusal, Sender, Verdict},

@@ -7,7 +7,7 @@ use futures_util::{
 };
 
 use super::command::Done;
-use crate::room::actor::{RunningWork, gate::requests::SentRequests};
+use crate::room::actor::{RunningWork, SentRequests};
 
 type Futures = FuturesUnordered<BoxFuture<'static, Done>>;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::host::lease_deadline::LeaseDeadline;
+use crate::host::LeaseDeadline;
 
 /// The least time that is left after an extension. During an outage, a timer fires no more often than this.
 const LEFT_MIN: Duration = Duration::from_millis(100);

@@ -7,13 +7,19 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use super::ticks::Ticks;
 use crate::{
     bounds::SNAPSHOT_INTERVAL,
-    host::{
-        snapshot_groups::{SnapshotGroup, SnapshotGroups},
-        tick_slots::{TickSlot, TickSlots},
+    host::{SnapshotGroups, TickSlots, snapshot_groups::SnapshotGroup, tick_slots::TickSlot},
+    room::{
+        RoomContext,
+        actor::{Hook, RoomActor, end::empty_room::EmptyRoom},
+        saved_timers::Now,
     },
-    room::actor::end::empty_room::EmptyRoom,
     util::test_mode,
 };
+
+/// Maximum interval between reads of the wall clock, which may be adjusted.
+const CLOCK_CHECK_MAX: Duration = Duration::from_mins(1);
+/// A timer that is later than this shows that the process has stood still.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
 
 /// After a room is created or a player joins, a snapshot is taken within this time. A crash before the snapshot loses
 /// the new room or the new player's data.
@@ -248,6 +254,35 @@ impl Timers {
         ];
         timers.into_iter().filter_map(|(time, timer)| Some((time?, timer))).min_by_key(|(time, _)| *time)
     }
+
+    /// Schedules the game's timers. Overdue timers fire before any input is handled, so that a player cannot make a
+    /// move after the turn has timed out.
+    pub(crate) fn start_game_timers(&mut self, context: &mut RoomContext) {
+        self.overdue = context.timers.count_due(Now::of(context.clock()));
+        self.plan_game_timer(context);
+    }
+
+    pub(crate) fn plan_game_timer(&mut self, context: &mut RoomContext) {
+        let wait_max = context.timer_renewal_period().unwrap_or(CLOCK_CHECK_MAX);
+        self.game = context.next_timer_in().map(|wait| Instant::now() + wait.min(wait_max));
+    }
+
+    pub(crate) fn note_late_game_timer(&mut self) {
+        self.pause = self.game.map(|due| due.elapsed()).filter(|late| *late > PAUSE_MIN).unwrap_or_default();
+    }
+
+    /// Extends the game's timers by the time in which the room has paused, and returns whether that has changed them.
+    /// `total_ms` is all the time that this server has had no lease.
+    pub(crate) fn extend_game_timers(&mut self, context: &mut RoomContext, total_ms: u64) -> bool {
+        let for_lease_ms = total_ms - std::mem::replace(&mut self.paused_ms, total_ms);
+        // One outage may have caused both.
+        let pause_ms = for_lease_ms.max(crate::clock::millis(std::mem::take(&mut self.pause)));
+        let is_extended = pause_ms > 0 && context.timer_renewal_period().is_some();
+        if is_extended {
+            context.timers.paused(pause_ms, Now::of(context.clock()));
+        }
+        is_extended
+    }
 }
 
 /// Returns the next deadline of a periodic timer that has just fired. Missed periods are skipped, because catching up
@@ -259,6 +294,19 @@ fn repeat(planned: Instant, period: Duration) -> Instant {
     }
     let missed = if late > JITTER { late.as_nanos() / period.as_nanos().max(1) } else { 0 };
     planned + period.saturating_mul(u32::try_from(missed + 1).unwrap_or(u32::MAX))
+}
+
+impl RoomActor {
+    pub(crate) async fn fire_game_timer(&mut self) {
+        self.timers.overdue = self.timers.overdue.saturating_sub(1);
+        if let Some((name, data)) = self.game.context.take_due_timer() {
+            self.copies.plan(&mut self.timers);
+            self.call_hook(Hook::Timer(&name, data)).await;
+        } else if self.game.context.timer_renewal_period().is_some() {
+            self.copies.plan(&mut self.timers);
+        }
+        self.timers.plan_game_timer(&mut self.game.context);
+    }
 }
 
 #[cfg(test)]

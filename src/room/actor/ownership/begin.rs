@@ -26,10 +26,8 @@ use crate::{
     },
     model::{RoomFailure, RoomId, RoomState, RoomUpdate, SavedLogins},
     room::{
-        RoomError,
+        Ended, Environment, RoomError,
         actor::{Hook, Purpose, RoomActor, Stop, hooks::hook::BEGIN_LIMIT, is_loss},
-        core::Ended,
-        environment::Environment,
     },
     util::{crash_point::crash_point, key_order::KeyOrder, task::spawn},
 };

@@ -3,8 +3,8 @@
 use tokio::sync::watch;
 
 use crate::room::{
+    Ended,
     actor::{RoomActor, Stop},
-    core::Ended,
 };
 
 /// The latest request to stop the room.

@@ -11,12 +11,7 @@ use crate::{
     model::{RoomOffer, ServerId},
     protocol::PlayerInput,
     registry::Rejection,
-    room::{
-        PlayerMessage,
-        actor::RoomActor,
-        core::{Ended, RoomCore},
-        environment::Environment,
-    },
+    room::{Ended, Environment, PlayerMessage, RoomCore, actor::RoomActor},
     util::log_limit::log_limited,
 };
 

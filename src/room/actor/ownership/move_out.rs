@@ -16,15 +16,8 @@ use crate::{
     host::migration::Forwarded,
     model::{PlayerId, RoomRegistration, RoomUpdate, SeatConfirmation},
     room::{
-        MigrationError, RoomError,
-        actor::{
-            Activity, Leaver, Purpose, RoomActor, RoomCommand,
-            input::{command::MoveOrder, mailbox::Mailbox},
-            is_loss,
-        },
-        core::{Ended, RoomCore},
-        entry::token::SessionToken,
-        environment::Environment,
+        Ended, Environment, MigrationError, RoomCore, RoomError, SessionToken,
+        actor::{Activity, Leaver, Mailbox, MoveOrder, Purpose, RoomActor, RoomCommand, is_loss},
         output::packets::redirect_message,
     },
     util::{crash_point::crash_point, log_limit::log_limited},

@@ -16,10 +16,8 @@ use crate::{
     model::{MigrationStage, RoomClaim, RoomEpoch, RoomOffer, RoomRegistration},
     registry::Rejection,
     room::{
-        MigrationError,
-        actor::{Stop, input::command::MoveOrder, wait_for_abandon},
-        core::RoomCore,
-        environment::Environment,
+        Environment, MigrationError, RoomCore,
+        actor::{MoveOrder, Stop, wait_for_abandon},
         error::is_loss,
     },
     util::crash_point::crash_point,

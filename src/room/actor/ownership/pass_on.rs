@@ -20,9 +20,8 @@ use crate::{
     host::departures::RESTART_MAX,
     model::{ServerEpoch, ServerId, ServerRegistration},
     room::{
-        NewerState,
+        Ended, NewerState,
         actor::{MoveOrder, RoomActor, Stop},
-        core::Ended,
     },
     util::log_limit::log_limited,
 };

@@ -5,13 +5,12 @@ use std::collections::HashMap;
 use super::seats::Seats;
 use crate::{
     adapter::Consistency,
-    connection::Connection,
     model::{PlayerId, RoomId, Seat, SeatId, SeatState, TokenHash},
     room::{
-        LastView, Player, Received, SessionToken, Way,
-        actor::{Hook, RoomActor, game::Game},
+        Connection, LastView, Player, Received, SessionToken, Way,
+        actor::{Game, Hook, RoomActor},
         endings::{self, Endings, PlayerEnding},
-        output::packets::left_message,
+        left_message,
     },
 };
 

@@ -1,9 +1,11 @@
 //! Handles disconnects and departures of players in the room's task.
 
 use crate::{
-    connection::{ConnectionId, disconnect_cause::DisconnectCause},
     model::PlayerId,
-    room::actor::{Countdown, Hook, Leaver, RoomActor},
+    room::{
+        ConnectionId, DisconnectCause,
+        actor::{Countdown, Hook, Leaver, RoomActor},
+    },
 };
 
 impl RoomActor {

@@ -7,9 +7,8 @@ use tokio::time::Instant;
 
 use super::seats::MOVE_GRACE;
 use crate::{
-    connection::Connection,
     model::SeatId,
-    room::{Player, RoomContext, output::packets::restored_message},
+    room::{Connection, Player, RoomContext, output::packets::restored_message},
     util::test_mode::NodeRng,
 };
 

@@ -2,30 +2,30 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    pin::pin,
     sync::Arc,
     time::Duration,
 };
 
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use super::desertion::Desertion;
 use crate::{
-    adapter::SnapshotContent,
+    adapter::{AdapterError, AdapterResult, Consistency, SnapshotContent, retry},
     clock::millis,
-    model::{KEPT_MS, PlayerId, RoomKind, SavedLogins, SeatId},
+    model::{KEPT_MS, PlayerId, RoomKind, SavedLogins, SeatConfirmation, SeatId},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS, SEATS_KEPT_MS},
     room::{
-        Player,
-        actor::{
-            Countdown,
-            end::empty_room::{EmptyRoom, WhenEmpty},
-            input::timers::Timers,
-        },
-        core::{Ended, RoomCore},
-        environment::Environment,
-        saved_player::SavedPlayer,
+        Ended, Environment, Player, RoomCore, SavedPlayer,
+        actor::{Countdown, Timers, WhenEmpty, end::empty_room::EmptyRoom},
     },
+    util::task::{join_all, spawn},
 };
+
+/// Longer than a reload, so that a lone player still meets the next one.
+const DESERTED_AFTER: Duration = Duration::from_secs(3);
+
+/// Players who return within this time confirm their seats themselves, and wait behind no other write.
+const CONFIRM_DELAY: Duration = Duration::from_millis(200);
 
 /// The minimum time that players have to reconnect after a migration or failover.
 pub(crate) const MOVE_GRACE: Duration = Duration::from_millis(MOVE_GRACE_MS);
@@ -45,7 +45,7 @@ pub(crate) struct Seats {
     pub(super) away: BTreeMap<SeatId, Countdown>,
     /// Seats of reconnecting players, while the registry verifies their session tokens.
     pub(super) returning: BTreeSet<SeatId>,
-    pub(super) desertion: Desertion,
+    desertion: Desertion,
     /// Whether the room has been repaired or restored from a backup, and has had no connected player since.
     awaits_first_return: bool,
     /// Whether and when the room ends or sleeps without players.
@@ -180,5 +180,62 @@ impl Seats {
         } else if waits {
             self.empty.keep_for_first_player();
         }
+    }
+
+    /// After a restore or a failed move, the registry gives the seats of absent players a deadline, which would pass
+    /// during an outage. A confirmed seat has none.
+    pub(crate) fn confirm_restored_seats_soon(&mut self) {
+        self.desertion = Desertion::None;
+        if self.away.is_empty() {
+            return;
+        }
+        let env = Arc::clone(&self.env);
+        let core = Arc::clone(&self.core);
+        spawn(async move {
+            sleep(CONFIRM_DELAY).await;
+            let attempts = retry(|| async {
+                let permit = env.host.registry_permits.restored_seats().await;
+                env.host.with_permit(permit, &core.room_id, pin!(confirm_restored_seats(&env, &core))).await
+            });
+            core.gone.run_until_cancelled(attempts).await;
+        });
+    }
+}
+
+/// Confirms the seats of the players who have not returned yet. Skips seats that the registry refuses.
+pub(crate) async fn confirm_restored_seats(env: &Environment, core: &RoomCore) -> AdapterResult<()> {
+    let is_awaited = |player: Player| !player.connected();
+    if !core.players().into_iter().any(is_awaited) {
+        return Ok(());
+    }
+    // After a panic, the last run's deadlines may still be queued.
+    env.host.seat_releases.flush().await;
+    let mut seats = env.host.adapter.seats(&core.room_id, Consistency::Local).await?;
+    seats.retain(|seat| core.player_on_seat(seat.seat_id).is_some_and(is_awaited));
+    let calls = seats.into_iter().filter_map(|seat| {
+        let confirmation = SeatConfirmation { room: core.room_epoch(), seat_id: seat.seat_id, token: seat.token? };
+        Some(env.host.adapter.confirm_seat(confirmation))
+    });
+    join_all(calls).await.into_iter().filter_map(Result::err).find(AdapterError::is_temporary).map_or(Ok(()), Err)
+}
+
+/// Decides when a room whose players are all away is no longer offered to strangers.
+#[derive(Debug, Default, Clone, Copy)]
+enum Desertion {
+    #[default]
+    None,
+    Since(Instant),
+    Marked,
+}
+
+impl Desertion {
+    /// Returns when to mark the room.
+    fn plan(&mut self, is_deserted: bool, now: impl FnOnce() -> Instant) -> Option<Instant> {
+        *self = match *self {
+            _ if !is_deserted => Self::None,
+            Self::None => Self::Since(now()),
+            same => same,
+        };
+        if let Self::Since(time) = *self { Some(time + DESERTED_AFTER) } else { None }
     }
 }

@@ -11,28 +11,27 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::{
-    copy_failures::CopyFailures,
     copy_pace::{CopyPace, PAUSE_FACTOR},
     copy_writer::CopyWriter,
 };
 use crate::{
     adapter::{RawSnapshot, SnapshotContent},
-    host::standby::{CopiedPlayer, NewCopy, SnapshotId, Standby, copy_as_json, read_copy},
+    host::{
+        Standby,
+        standby::{CopiedPlayer, NewCopy, SnapshotId, copy_as_json, read_copy},
+    },
     model::SavedLogins,
     platform::process::thread_cpu_time,
     registry::limits::SNAPSHOT_BYTES_MAX,
     room::{
-        HostedRoom, RoomContext, SaveConfig,
-        actor::{
-            RoomActor,
-            hooks::guard::{HookOf, guard_call},
-            input::timers::Timers,
-        },
-        core::{Ended, RoomCore},
-        environment::Environment,
+        Ended, Environment, HostedRoom, RoomContext, RoomCore, SaveConfig,
+        actor::{HookOf, RoomActor, Timers, guard_call},
     },
-    util::{log_limit::log_limited, words},
+    util::{backoff::Backoff, log_limit::log_limited, words},
 };
+
+/// The time between the snapshots that failed copies cause, since copies may fail and succeed by turns.
+const PAUSES: Backoff = Backoff { first: Duration::from_secs(1), max: Duration::from_mins(1) };
 
 /// How long a room that was restored from a standby's copy must run before it sends a copy or is saved. If the copied
 /// state crashes the server within this time, the next owner falls back to the older snapshot.
@@ -299,5 +298,47 @@ impl RoomActor {
                 None
             }
         }
+    }
+}
+
+/// Decides when a failed copy causes a snapshot, whose failure then reports the error.
+#[derive(Debug, Default)]
+struct CopyFailures {
+    /// Whether a failure has caused a snapshot since the last good copy.
+    is_reported: bool,
+    reports: u32,
+    not_before: Option<Instant>,
+}
+
+impl CopyFailures {
+    fn succeeded(&mut self) {
+        self.is_reported = false;
+    }
+
+    /// Returns whether the room should take a snapshot soon.
+    fn failed(&mut self, now: Instant) -> bool {
+        if self.is_reported || Some(now) < self.not_before {
+            return false;
+        }
+        self.is_reported = true;
+        self.not_before = Some(now + PAUSES.pause(self.reports));
+        self.reports = self.reports.saturating_add(1);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copies_that_fail_by_turns_cause_ever_fewer_snapshots() {
+        let began = Instant::now();
+        let mut failures = CopyFailures::default();
+        let causes_snapshot = |second: &u64| {
+            failures.succeeded();
+            failures.failed(began + Duration::from_secs(*second))
+        };
+        assert_eq!((0..200).filter(causes_snapshot).collect::<Vec<_>>(), [0, 1, 3, 7, 15, 31, 63, 123, 183]);
     }
 }

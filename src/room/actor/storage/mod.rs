@@ -9,10 +9,8 @@
 //! | `copying` | takes copies, for the room itself and for its standby |
 //! | `copy_pace` | whether a copy precedes the next hook |
 //! | `copy_writer` | the form of a copy |
-//! | `copy_failures` | when a failed copy causes a snapshot |
 //! | `record` | updates the registry's record, and asks whether all seats are free |
 
-mod copy_failures;
 mod copy_pace;
 mod copy_writer;
 pub(super) mod copying;

@@ -10,7 +10,7 @@ use tokio::{
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, RawSnapshot, retry},
     model::RoomUpdate,
-    room::{core::RoomCore, environment::Environment},
+    room::{Environment, RoomCore},
 };
 
 const POLL: Duration = Duration::from_millis(100);

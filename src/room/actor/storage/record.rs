@@ -10,9 +10,8 @@ use crate::{
     model::{RoomEpoch, RoomState, RoomUpdate},
     registry::Rejection,
     room::{
+        Ended, Environment, RoomCore,
         actor::{Done, RoomActor, input::command::Vacancy, is_loss},
-        core::{Ended, RoomCore},
-        environment::Environment,
     },
     util::task::spawn_attached,
 };

@@ -11,7 +11,7 @@ use crate::{
     adapter::{self, LeaseGap, LostRoom, RawSnapshot, RunOrigin, retry},
     host::lost_rooms::UnstoredRoom,
     model::{NewRoom, RoomType, RoomTypeSpec},
-    room::{Player, actor::game::Game, core::RoomCore, entry::token::SessionToken, environment::Environment},
+    room::{Environment, Player, RoomCore, SessionToken, actor::Game},
     util::{log_limit::log_limited, task::spawn},
 };
 

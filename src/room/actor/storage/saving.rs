@@ -9,10 +9,8 @@ use crate::{
     adapter::{Pauses, Retryable, retry},
     platform::process::thread_cpu_time,
     room::{
-        RoomError,
-        actor::{Purpose, RoomActor, players::restored_seats::confirm_restored_seats, wait_for_stop},
-        core::Ended,
-        effect::{Effect, Problem},
+        Effect, Ended, Problem, RoomError,
+        actor::{Purpose, RoomActor, players::seats::confirm_restored_seats, wait_for_stop},
         saves::Step,
     },
     util::log_limit::log_limited,

@@ -20,15 +20,9 @@ use crate::{
     model::{PlayerSnapshot, RoomSnapshot, SavedLogins},
     registry::Rejection,
     room::{
-        Player, RoomContext, RoomError, RoomHooks,
-        actor::{
-            Done, Purpose, game::Game, hooks::errors::report_unsavable, input::timers::Timers,
-            ownership::lease::StopRequests, wait_for_abandon,
-        },
-        core::{Ended, RoomCore},
-        environment::Environment,
+        Ended, Environment, Player, RoomContext, RoomCore, RoomError, RoomHooks, SavedPlayer,
+        actor::{Done, Game, Purpose, StopRequests, Timers, hooks::hook::report_unsavable, wait_for_abandon},
         error::is_loss,
-        saved_player::SavedPlayer,
         saves::{Awaited, Reason, Unsaved, health::SaveFailure},
     },
     util::log_limit::log_limited,

@@ -34,7 +34,7 @@ use crate::{
     connection::write_batch::{self, Batch},
     health::Health,
     model::{RoomId, RoomType},
-    room::core::RoomCore,
+    room::RoomCore,
     util::{lifo_slot, task::spawn, threads},
 };
 

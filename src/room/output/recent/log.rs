@@ -9,9 +9,9 @@ use super::{
     packet::{RecentPacket, fields_of, with_id},
 };
 use crate::{
-    connection::Outgoing,
     model::{PlayerId, SeatId},
     protocol::MessageId,
+    room::Outgoing,
     util::test_mode::NodeRng,
 };
 

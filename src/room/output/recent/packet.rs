@@ -7,9 +7,9 @@ use serde_json::{json, value::RawValue};
 
 use super::kept::{Kept, Message};
 use crate::{
-    connection::Outgoing,
     model::PlayerId,
     protocol::{MessageId, message::RECENT},
+    room::Outgoing,
 };
 
 const PACKET_START: &str = r#"[3,"RoomMessage",{"#;

@@ -7,9 +7,8 @@ use serde_json::{Value, json};
 
 use super::{Kept, Log, Receivers, Recent, ReliableTypes};
 use crate::{
-    connection::Outgoing,
     model::{PlayerId, SeatId},
-    room::output::packets::room_message,
+    room::{Outgoing, output::packets::room_message},
 };
 
 const PLAYERS: usize = 3;
