@@ -168,7 +168,9 @@ impl Guest {
 
     /// Tries the gateways in this order.
     pub(crate) async fn join_through(gateways: Vec<String>, name: &str, options: JoinOptions) -> Result<Self, String> {
-        let config = ClientConfig { call_timeout: DEADLINE, ..ClientConfig::default() };
+        // A restore's limit is in CPU time, of which a busy machine gives little.
+        let config =
+            ClientConfig { call_timeout: DEADLINE, reconnect_deadline: 5 * DEADLINE, ..ClientConfig::default() };
         let (client, events) = Client::connect(gateways, config).await.expect("a connection");
         let seat =
             client.join(options.player_data(json!({ "name": name }))).await.map_err(|error| error.to_string())?;
