@@ -2,9 +2,10 @@
 
 use std::{cell::Cell, rc::Rc};
 
-use rquickjs::{Atom, Ctx, FromJs, Function, Object, Result, Value, convert::List, function::IntoArgs};
+use rquickjs::{Array, Atom, Ctx, FromJs, Function, Object, Result, Value, convert::List, function::IntoArgs};
 
 use super::address::{Address, AddressSet};
+use crate::{script::well_formed::well_formed, util::sink::Key};
 
 /// The result of `classOf`.
 pub(in crate::script) struct Class<'js> {
@@ -20,6 +21,12 @@ pub(in crate::script) struct Class<'js> {
     pub(in crate::script) is_checked: Cell<bool>,
     /// Whether this walk is within the result of one of its getters.
     pub(in crate::script) is_in_getter: Cell<bool>,
+}
+
+/// The entries of a `Map`.
+pub(in crate::script) struct Entries<'js> {
+    pub(in crate::script) keys: Vec<Key>,
+    pub(in crate::script) values: Array<'js>,
 }
 
 /// How a restore builds an instance.
@@ -60,6 +67,19 @@ impl<'js> Classes<'js> {
 }
 
 impl<'js> Class<'js> {
+    /// Reads a `Map` whose keys are all strings, which is faster than building an object with them.
+    pub(in crate::script) fn entries_of(&self, instance: &Object<'js>) -> Result<Option<Entries<'js>>> {
+        let Some(save) = self.save.as_ref().filter(|_| &*self.kind == "Map") else { return Ok(None) };
+        let saved: Object = save.call((instance.clone(),))?;
+        let given: Array = saved.get("keys")?;
+        let mut keys = Vec::with_capacity(given.len());
+        for key in given.iter::<Value>() {
+            let Some(text) = key?.into_string() else { return Ok(None) };
+            keys.push(Key::Text(well_formed(text.to_cstring()?.as_bytes()).into()));
+        }
+        Ok(Some(Entries { keys, values: saved.get("values")? }))
+    }
+
     fn read(entry: &Object<'js>) -> Result<Self> {
         let form = match entry.get::<_, String>("form")?.as_str() {
             "instance" => Form::Fields,

@@ -13,7 +13,7 @@ use super::{
     json_sinks::TextSink,
     keys::{Keys, Names},
     limits::{DEPTH_MAX, HOOK_TIME, TEXT_BYTES_MAX, VALUES_MAX},
-    objects::table::{self, Class, Classes},
+    objects::table::{self, Class, Classes, Entries},
     well_formed::well_formed,
 };
 use crate::{
@@ -102,10 +102,30 @@ impl<'a, 'js, S: Sink> Walk<'a, 'js, S> {
         let js = self.output.js;
         let class = caught(js, self.classes.of(value))?.filter(|_| self.output.audience == Audience::Players);
         let Some((class, object)) = class.zip(value.as_object()) else { return self.output.not_json(value) };
+        if let Some(entries) = caught(js, class.entries_of(object))? {
+            return self.entries(&entries, depth);
+        }
         match &class.show {
             Some(show) => self.value(&caught(js, show.call((value.clone(),)))?, depth),
             None => self.fields_and_getters(object, &class, depth),
         }
+    }
+
+    fn entries(&mut self, entries: &Entries<'js>, depth: usize) -> Walked {
+        let js = self.output.js;
+        let opened = self.output.sink.open(Container::Object);
+        let mut children = 0;
+        for (position, key) in entries.keys.iter().enumerate() {
+            let value: Value = caught(js, entries.values.get(position))?;
+            self.output.count(key.bytes(), 1)?;
+            if !value.is_undefined() {
+                children += 1;
+                self.output.sink.key(key);
+                self.value(&value, depth).map_err(|failure| failure.under(key))?;
+            }
+        }
+        self.output.sink.close(opened, children);
+        Ok(())
     }
 
     /// Writes what TypeScript gives an instance, apart from its functions.
