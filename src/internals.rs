@@ -46,7 +46,7 @@ pub use crate::{
         service_call::{BacklogSummary, CallChange, CallContent, CallPlaces, CallUpdate, ServiceCall, StoredCall},
         sleep_rules::SleepRule,
     },
-    state::Tape,
+    state::{Motion, Tape},
     util::threads::do_everything_here,
 };
 use crate::{clock::Clock, model::RoomId, registry::Registry};

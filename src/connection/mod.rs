@@ -87,6 +87,7 @@ struct Inner {
     /// Whether the client supports the compact encoding of a room's state.
     reads_compact: AtomicBool,
     reads_list_shifts: AtomicBool,
+    reads_motion: AtomicBool,
     login: Mutex<KeptLogin>,
     arrival: Mutex<Arrival>,
     acknowledgement: Mutex<Acknowledgement>,
@@ -251,6 +252,7 @@ impl Connection {
             drained: OnceLock::new(),
             reads_compact,
             reads_list_shifts: AtomicBool::new(false),
+            reads_motion: AtomicBool::new(false),
             login: Mutex::default(),
             arrival: Mutex::default(),
             acknowledgement: Mutex::default(),
@@ -353,6 +355,15 @@ impl Connection {
     /// Whether the player's client has asked for compact patches that follow the items of a list when they shift.
     pub(crate) fn reads_list_shifts(&self) -> bool {
         self.0.reads_list_shifts.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_reads_motion(&self, reads_motion: bool) {
+        self.0.reads_motion.store(reads_motion, Ordering::Release);
+    }
+
+    /// Whether the player's client reads compact patches that predict numbers, and binary ticks.
+    pub(crate) fn reads_motion(&self) -> bool {
+        self.0.reads_motion.load(Ordering::Acquire)
     }
 
     /// Sets the login for the player's next join.

@@ -13,6 +13,7 @@ use crate::{
         message::{ERROR, TICK},
     },
     room::{HookInput, Outgoing, Player, RoomContext, RoomError, Step, Steps},
+    state::compact_tick,
     util::key_order::Ordered,
 };
 
@@ -108,7 +109,12 @@ pub(super) fn show_tick(ctx: &mut RoomContext) -> Result<(), RoomError> {
     for member in ctx.audience() {
         let player = (!member.is_watching).then(|| member.player.id());
         let report = ctx.steps.get_or_insert_default().report(player, rate, now_ms);
-        ctx.send_state(&[member.connection], &Outgoing::message(TICK, report))?;
+        let message = if member.connection.reads_compact() && member.connection.reads_motion() {
+            Outgoing::Binary(compact_tick(report.into_iter()).into())
+        } else {
+            Outgoing::message(TICK, report.into())
+        };
+        ctx.send_state(&[member.connection], &message)?;
     }
     Ok(())
 }

@@ -20,7 +20,8 @@ use crate::{
 pub(super) const VERSION: u32 = 8;
 /// The version of 0.2.0.
 pub(super) const VERSION_MIN: u32 = 7;
-/// The first version with [`ToHost::Attempt`], [`ToGateway::Acknowledged`] and [`ToGateway::Returned`].
+/// The first version with [`ToHost::Attempt`], [`ToHost::ReadsMotion`], [`ToGateway::Acknowledged`] and
+/// [`ToGateway::Returned`].
 pub(super) const ACKNOWLEDGES_FROM: u32 = 8;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,6 +106,8 @@ pub(super) enum ToHost {
     Send { player: u32, number: u64, message: Bytes, send: u64 },
     /// Completes the `arrival` of the next frame.
     Attempt { attempt: Option<Attempt>, left: Vec<SeatId> },
+    /// The player's client has asked for patches that predict numbers. Follows its request to enter.
+    ReadsMotion { player: u32 },
 }
 
 /// A frame from a room's server to a gateway.

@@ -137,6 +137,11 @@ impl RemotePlayers<'_> {
                         remote.connection.set_reads_list_shifts(true);
                     }
                 }
+                ToHost::ReadsMotion { player } => {
+                    if let Some(remote) = self.remote(player) {
+                        remote.connection.set_reads_motion(true);
+                    }
+                }
                 ToHost::Disconnected { player, cause } => {
                     if let Some(remote) = self.remote(player) {
                         remote.connection.set_close_cause(cause);

@@ -43,6 +43,9 @@ impl RelayedSession {
         if connection.reads_list_shifts() {
             self.stream.send(ToHost::ReadsListShifts { player });
         }
+        if connection.reads_motion() {
+            self.stream.send(ToHost::ReadsMotion { player });
+        }
         tokio::select! {
             biased;
             answer = answer => answer.ok(),

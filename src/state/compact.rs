@@ -7,13 +7,18 @@ use std::ops::Range;
 use super::{
     changes::{Both, Change},
     counterparts::Children,
+    motion::{EVEN_PACE, Mark, Motion, Predictor, Tracker},
     pattern::{Edit, Pattern, Scalars},
     shifts::{CostliestPair, Shifts},
-    tape::{DOUBLE, INT, LARGE, Node, Number, SINGLE, Tape},
+    tape::{DOUBLE, INT, Node, Number, SINGLE, Tape},
 };
 
 /// The prefix of every compact message.
 pub(super) const MARK: &[u8] = b"$rf";
+
+/// Added to the type of a patch that has codes.
+pub(super) const WITH_MOTION: u8 = 4;
+pub(super) const TICK: u8 = 8;
 
 pub(super) const END: u8 = 0;
 pub(super) const SET: u8 = 1;
@@ -28,7 +33,7 @@ const COUNT_MAX: u8 = 31;
 impl Tape {
     /// Encodes the full value as one message. `own` marks it as a player's private state.
     pub fn to_compact(&self, own: bool) -> Vec<u8> {
-        let mut encoder = Encoder::new(Both::new(self, self));
+        let mut encoder = Encoder::new(Both::new(self, self), ());
         encoder.value(0);
         [MARK, &[if own { 2 } else { 0 }], &encoder.data].concat()
     }
@@ -58,26 +63,53 @@ impl Tape {
         self.patch(old, own, true)
     }
 
+    /// Encodes a patch with shifts for clients that ask for `motion`, and updates `motion`, which must be that of the
+    /// patch that has led to `old`. With `has_newcomers`, it also returns the patch for viewers who lack that one.
+    pub fn compact_changes_with_motion(
+        &self,
+        old: &Self,
+        own: bool,
+        motion: &mut Motion,
+        has_newcomers: bool,
+    ) -> Option<(Vec<u8>, Option<Vec<u8>>)> {
+        if !self.is_alike(old) {
+            motion.forget();
+            return self.patch(old, own, true).map(|whole| (whole.clone(), has_newcomers.then_some(whole)));
+        }
+        let encode = |writes_codes| {
+            let predictor = Predictor::new(old, self, &motion.0, writes_codes);
+            let mut encoder = Encoder { finds_shifts: true, ..Encoder::new(Both::new(old, self), predictor) };
+            let has_steps = encoder.changes(0, 0);
+            let codes = encoder.tracker.finish();
+            (has_steps || codes.is_some()).then(|| (encoder.message(own, codes), encoder.tracker.moving))
+        };
+        let (patch, moving) = encode(true)?;
+        // Without codes, it suits newcomers too.
+        let has_codes = patch[MARK.len()] & WITH_MOTION != 0;
+        let first =
+            has_newcomers.then(|| if has_codes { encode(false).map(|(first, _)| first) } else { Some(patch.clone()) });
+        motion.0 = moving;
+        Some((patch, first.flatten()))
+    }
+
     fn patch(&self, old: &Self, own: bool, finds_shifts: bool) -> Option<Vec<u8>> {
         if !self.is_alike(old) {
             return (!self.is_same(old)).then(|| self.to_compact(own));
         }
-        let mut encoder = Encoder { finds_shifts, ..Encoder::new(Both::new(old, self)) };
-        if !encoder.changes(0, 0) {
-            return None;
-        }
-        let Encoder { steps, data, .. } = encoder;
-        let mut message = Vec::with_capacity(MARK.len() + 4 + steps.len() + data.len());
-        message.extend_from_slice(MARK);
-        message.push(if own { 3 } else { 1 });
-        append(steps.len() as u64, &mut message);
-        message.extend_from_slice(&steps);
-        message.extend_from_slice(&data);
-        Some(message)
+        let mut encoder = Encoder { finds_shifts, ..Encoder::new(Both::new(old, self), ()) };
+        encoder.changes(0, 0).then(|| encoder.message(own, None))
     }
 }
 
-struct Encoder<'a> {
+/// Encodes the numbers of a `$tick`.
+pub(crate) fn compact_tick(numbers: impl Iterator<Item = u64>) -> Vec<u8> {
+    let mut message = [MARK, &[TICK]].concat();
+    numbers.for_each(|number| append(number, &mut message));
+    message
+}
+
+struct Encoder<'a, T> {
+    tracker: T,
     both: Both<'a>,
     steps: Vec<u8>,
     data: Vec<u8>,
@@ -91,6 +123,7 @@ struct Lengths {
     steps: usize,
     data: usize,
     names: usize,
+    tracker: Mark,
 }
 
 /// The encoder's state within one list or object.
@@ -107,22 +140,46 @@ struct Level {
     costliest: CostliestPair,
 }
 
-impl<'a> Encoder<'a> {
-    fn new(both: Both<'a>) -> Self {
+impl<'a, T: Tracker> Encoder<'a, T> {
+    fn new(both: Both<'a>, tracker: T) -> Self {
         // Preallocate roughly enough for a patch in which every value has changed.
         let steps = Vec::with_capacity(64);
         let data = Vec::with_capacity(both.new.nodes.len() * 4);
-        Self { both, steps, data, names: Vec::new(), finds_shifts: false }
+        Self { tracker, both, steps, data, names: Vec::new(), finds_shifts: false }
     }
 
-    /// Writes the steps that turn one list or object into another. Writes nothing and returns `false` if they are
-    /// equal.
+    /// `codes` has the pace too.
+    fn message(&self, own: bool, codes: Option<(i64, Vec<u8>)>) -> Vec<u8> {
+        let code_bytes = codes.as_ref().map_or(0, |(_, codes)| codes.len());
+        let mut message = Vec::with_capacity(MARK.len() + 10 + code_bytes + self.steps.len() + self.data.len());
+        message.extend_from_slice(MARK);
+        message.push(if own { 3 } else { 1 } + if codes.is_some() { WITH_MOTION } else { 0 });
+        if let Some((pace, codes)) = codes {
+            append(Number::whole(INT, pace - EVEN_PACE).bits, &mut message);
+            append_text(&codes, &mut message);
+        }
+        if !self.steps.is_empty() {
+            append_text(&self.steps, &mut message);
+            message.extend_from_slice(&self.data);
+        }
+        message
+    }
+
+    /// The bytes of the changed values so far. A code counts like its number, so that newcomers get the same shifts.
+    #[inline]
+    fn value_bytes(&self) -> usize {
+        self.data.len() + self.tracker.unwritten()
+    }
+
+    /// Writes the steps that turn one list or object into another. Returns `false` if none is needed.
     fn changes(&mut self, old_at: usize, new_at: usize) -> bool {
         let both = self.both;
         let before = both.old.node(old_at);
         let now = both.new.node(new_at);
         let is_object = matches!(now, Node::Object { .. });
-        let start = Lengths { steps: self.steps.len(), data: self.data.len(), names: self.names.len() };
+        let tracker = self.tracker.mark();
+        let start = Lengths { steps: self.steps.len(), data: self.data.len(), names: self.names.len(), tracker };
+        let bytes_before = self.value_bytes();
         let mut level = Level::default();
         let mut children = both.children(old_at, new_at);
         if is_object || before.count() == now.count() {
@@ -135,15 +192,15 @@ impl<'a> Encoder<'a> {
         } else {
             both.items(&children, step);
         }
-        if self.steps.len() == start.steps {
-            return false;
-        }
         if self.finds_shifts
             && !is_object
             && let Some(shifts) =
-                Shifts::suspected(both, (old_at, new_at), &level.costliest, self.data.len() - start.data)
+                Shifts::suspected(both, (old_at, new_at), &level.costliest, self.value_bytes() - bytes_before)
         {
             self.rewrite_shifted(shifts, start);
+        }
+        if self.steps.len() == start.steps {
+            return false;
         }
         self.steps.push(END);
         true
@@ -161,23 +218,27 @@ impl<'a> Encoder<'a> {
         }
         // Items are often unchanged, and a loop that only compares is faster.
         let Some(same) = before.first_difference(now) else { return Some(Pattern::UNCHANGED) };
-        let start = self.data.len();
+        let (start, bytes_before, mark) = (self.data.len(), self.value_bytes(), self.tracker.mark());
         let mut pattern = Pattern::UNCHANGED;
         for (place, pair) in (same..).zip(before.nodes[same..].iter().zip(&now.nodes[same..])) {
             match pair {
                 (Node::Name(first), Node::Name(second)) if std::ptr::eq(*first, *second) => {}
                 (Node::Number(first), Node::Number(second)) if first == second => {}
                 (_, Node::Number(number)) => {
-                    let number = readable(*number);
-                    self.number(number);
-                    pattern.set(now.child(place), Edit::Number(number.kind));
+                    if let Some(number) = self.tracker.number(old_at + 1 + place, new_at + 1 + place, number.readable())
+                    {
+                        self.number(number);
+                        pattern.set(now.child(place), Edit::Number(number.kind));
+                    }
                 }
                 _ if old.is_same_node(old_at + 1 + place, new, new_at + 1 + place) => {}
                 _ if now.is_key(place) => {
                     self.data.truncate(start);
+                    self.tracker.split_off(mark);
                     return None;
                 }
                 _ => {
+                    self.tracker.replaced(old_at + 1 + place);
                     self.value(new_at + 1 + place);
                     pattern.set(now.child(place), Edit::Other);
                 }
@@ -185,12 +246,13 @@ impl<'a> Encoder<'a> {
         }
         // A short list may shift too.
         let lists = (old_at, new_at);
-        let bytes = self.data.len() - start;
+        let bytes = self.value_bytes() - bytes_before;
         if self.finds_shifts
             && !now.is_object
             && Shifts::suspected(self.both, lists, &CostliestPair::default(), bytes).is_some()
         {
             self.data.truncate(start);
+            self.tracker.split_off(mark);
             return None;
         }
         Some(pattern)
@@ -211,7 +273,8 @@ impl<'a> Encoder<'a> {
     /// Writes the list that began at `start` again with its shifts, and keeps the shorter of both.
     #[cold]
     fn rewrite_shifted(&mut self, shifts: Shifts<'_>, start: Lengths) {
-        let bytes = self.steps.len() + self.data.len();
+        let bytes = self.shift_cost();
+        let tracked = self.tracker.split_off(start.tracker);
         let steps = self.steps.split_off(start.steps);
         let data = self.data.split_off(start.data);
         let names = self.names.split_off(start.names);
@@ -220,11 +283,17 @@ impl<'a> Encoder<'a> {
         let mut level = Level::default();
         shifts.report(|change| self.change(&mut level, change, false));
         self.finds_shifts = true;
-        if self.steps.len() + self.data.len() >= bytes {
+        if self.shift_cost() >= bytes {
+            self.tracker.restore(start.tracker, tracked);
             self.steps.splice(start.steps.., steps);
             self.data.splice(start.data.., data);
             self.names.splice(start.names.., names);
         }
+    }
+
+    /// With motion the steps do not count, since newcomers get other ones.
+    fn shift_cost(&self) -> usize {
+        self.value_bytes() + if T::PREDICTS { 0 } else { self.steps.len() }
     }
 
     fn change(&mut self, level: &mut Level, change: Change, is_pair: bool) {
@@ -232,7 +301,10 @@ impl<'a> Encoder<'a> {
             Change::Kept { old, new } if is_pair => self.child(level, old, new),
             Change::Kept { old, new } => self.item(level, old, new),
             Change::Unchanged => level.skipped += 1,
-            Change::Removed { .. } => self.count(level, REMOVE, 0),
+            Change::Removed { old } => {
+                self.tracker.replaced(old);
+                self.count(level, REMOVE, 0);
+            }
             Change::Added { new } => {
                 self.step(level, ADD);
                 if is_pair {
@@ -245,9 +317,9 @@ impl<'a> Encoder<'a> {
 
     #[inline]
     fn item(&mut self, level: &mut Level, old_at: usize, new_at: usize) {
-        let start = self.data.len();
+        let start = self.value_bytes();
         self.child(level, old_at, new_at);
-        level.costliest.note((old_at, new_at), self.data.len() - start);
+        level.costliest.note((old_at, new_at), self.value_bytes() - start);
     }
 
     /// Fast path for the common case: compares children pairwise until their keys differ.
@@ -272,7 +344,7 @@ impl<'a> Encoder<'a> {
                     if first == second {
                         level.skipped += 1;
                     } else {
-                        self.set_number(level, *second);
+                        self.set_number(level, old_end - before.len(), new_end - now.len(), *second);
                     }
                     (before, now) = (old_rest, new_rest);
                 }
@@ -294,8 +366,8 @@ impl<'a> Encoder<'a> {
 
     #[expect(clippy::inline_always, reason = "a call for each number adds a tenth to a patch's time")]
     #[inline(always)]
-    fn set_number(&mut self, level: &mut Level, number: Number) {
-        let number = readable(number);
+    fn set_number(&mut self, level: &mut Level, old_at: usize, new_at: usize, number: Number) {
+        let Some(number) = self.tracker.number(old_at, new_at, number.readable()) else { return level.skipped += 1 };
         self.count(level, NUMBERS, number.kind);
         self.number(number);
     }
@@ -308,8 +380,9 @@ impl<'a> Encoder<'a> {
                 self.inner(level, old_at, new_at);
             }
             (before, now) if old.are_same(before, new, now) => level.skipped += 1,
-            (_, Node::Number(number)) => self.set_number(level, *number),
+            (_, Node::Number(number)) => self.set_number(level, old_at, new_at, *number),
             _ => {
+                self.tracker.replaced(old_at);
                 self.step(level, SET);
                 self.value(new_at);
             }
@@ -377,7 +450,7 @@ impl<'a> Encoder<'a> {
         let tape = self.both.new;
         match tape.node(at) {
             Node::Number(number) => {
-                let number = readable(number);
+                let number = number.readable();
                 self.data.push(number.kind);
                 self.number(number);
             }
@@ -436,16 +509,6 @@ impl<'a> Encoder<'a> {
             _ => append(number.bits, &mut self.data),
         }
     }
-}
-
-/// Converts an integer to `f64` if its encoding needs more than 53 bits, which JavaScript cannot decode exactly.
-#[inline]
-fn readable(number: Number) -> Number {
-    if number.bits < 1 << 53 || !matches!(number.kind, INT | LARGE) {
-        return number;
-    }
-    #[expect(clippy::cast_precision_loss, reason = "clients have no other numbers of this size")]
-    Number::double(if number.kind == LARGE { number.bits as f64 } else { number.unfolded() as f64 })
 }
 
 /// Appends a varint.

@@ -10,7 +10,7 @@
 //! This module is pure, and independent of rooms and players. [`game`](crate::game) decides which updates each player
 //! receives, and when.
 //!
-//! Clients opt in to the compact encoding, as the browser client does. `compact` describes the format, and
+//! Clients opt in to the compact encoding, as the browser client does. `compact` writes the format with the codes of `motion`, and
 //! `compact_reader` applies it to the `Tree` that the Rust client holds.
 
 mod changes;
@@ -19,6 +19,7 @@ mod compact_reader;
 mod counterparts;
 mod json;
 mod lossy;
+mod motion;
 mod order;
 mod pattern;
 mod rounding;
@@ -30,8 +31,10 @@ mod tape_writer;
 mod tree;
 mod tree_reader;
 
-pub(crate) use compact_reader::Compact;
+pub(crate) use compact::compact_tick;
+pub(crate) use compact_reader::{Compact, SeenMotion, read_tick};
 pub(crate) use json::{NullFields, Patch};
+pub use motion::Motion;
 pub use rounding::{hundredths, rounded, tenths};
 pub use tape::Tape;
 pub(crate) use tape::Unwritable;

@@ -213,7 +213,7 @@ proptest! {
     #[test]
     fn rust_client_applies_a_patch_with_shifts((old, new) in edited_lists()) {
         use crate::state::{Compact, Tree};
-        let apply = |message: Vec<u8>, state| Compact::of(&message).unwrap().apply(state).unwrap();
+        let apply = |message: Vec<u8>, state| Compact::of(&message).unwrap().apply(state, &mut crate::state::SeenMotion::default()).unwrap();
         let old = tape(&(old, 0));
         let new = tape(&(new, 1));
         let [before, after] = [&old, &new].map(|tape| apply(tape.to_compact(false), Tree::Null));

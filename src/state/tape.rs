@@ -64,6 +64,26 @@ impl Number {
         Self { kind: DOUBLE, bits: number.to_bits() }
     }
 
+    /// Converts an integer to `f64` if its encoding needs more than 53 bits, which JavaScript cannot decode exactly.
+    #[inline]
+    pub(super) fn readable(self) -> Self {
+        if self.bits < 1 << 53 || !matches!(self.kind, INT | LARGE) {
+            return self;
+        }
+        #[expect(clippy::cast_precision_loss, reason = "clients have no other numbers of this size")]
+        Self::double(if self.kind == LARGE { self.bits as f64 } else { self.unfolded() as f64 })
+    }
+
+    /// Its size in a compact message, without its kind.
+    #[inline]
+    pub(super) fn bytes(self) -> usize {
+        match self.kind {
+            SINGLE => 4,
+            DOUBLE => 8,
+            _ => (self.bits | 1).ilog2() as usize / 7 + 1,
+        }
+    }
+
     /// Decodes the zigzag-encoded integer.
     pub(super) fn unfolded(self) -> i64 {
         (self.bits >> 1).cast_signed() ^ -(self.bits & 1).cast_signed()
@@ -93,6 +113,8 @@ pub struct Tape {
     pub(super) non_finite: Vec<(usize, f64)>,
     /// Whether some keys are in another order than they were written in.
     pub(super) is_reordered: bool,
+    /// Whether a script has written it, whose numbers have no types.
+    pub(super) is_of_script: bool,
     /// Whether serde's integers from 2^53 on are written as strings.
     pub(crate) quotes_integers: bool,
 }
@@ -124,6 +146,7 @@ impl Default for Tape {
             text: Vec::new(),
             non_finite: Vec::new(),
             is_reordered: false,
+            is_of_script: false,
             quotes_integers: false,
         }
     }
@@ -147,6 +170,7 @@ impl Tape {
         self.text.clear();
         self.non_finite.clear();
         self.is_reordered = false;
+        self.is_of_script = false;
         let written = append(self).and_then(|()| {
             // Text offsets and node counts are 32-bit.
             let fits = u32::try_from(self.text.len().max(self.nodes.len())).is_ok();

@@ -18,6 +18,7 @@ pub(crate) struct TapeSink<'a> {
 impl<'a> TapeSink<'a> {
     /// Appends to `tape`, and rounds numbers to 0, 1 or 2 `decimals`.
     pub(crate) fn new(tape: &'a mut Tape, decimals: Option<u8>) -> Self {
+        tape.is_of_script = true;
         Self { tape, decimals }
     }
 

@@ -127,6 +127,23 @@ proptest! {
 }
 
 #[test]
+fn predicted_numbers_have_the_bits_of_the_servers() {
+    for seed in 1..=4 {
+        let worlds = [World::default(), World::default()];
+        let mut seats: [Seat<Value>; 2] = worlds.each_ref().map(World::join);
+        for update in test_support::motion::updates(seed, 600) {
+            show(&worlds[0], &update.message);
+            show(&worlds[1], &update.whole);
+            let [moving, whole] = seats.each_mut().map(|seat| {
+                seat.update();
+                seat.state().expect("a state").to_string()
+            });
+            assert_eq!(moving, whole);
+        }
+    }
+}
+
+#[test]
 fn state_that_nests_without_end_is_fetched_again() {
     let world = World::default();
     let mut seat: Seat<Value> = world.join();

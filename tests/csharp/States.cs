@@ -16,7 +16,7 @@ static class States
 
     static void Replay(string field)
     {
-        var updates = JsonValue.Parse(File.ReadAllText(Harness.Arguments[0])).Values;
+        var updates = JsonValue.Parse(File.ReadAllText(Harness.Arguments[0]))["states"].Values;
         var network = new Network();
         var room = network.Join();
         var states = updates.Select(update =>
@@ -32,6 +32,24 @@ static class States
         }
         That(ReferenceEquals(states.Last()["board"], states[states.Count - 2]["board"]), "unchanged parts are shared");
     }
+
+    public static void PredictedNumbersHaveTheBitsOfTheServers()
+    {
+        Network moving = new Network(), whole = new Network();
+        Room movingRoom = moving.Join(), wholeRoom = whole.Join();
+        foreach (var update in JsonValue.Parse(File.ReadAllText(Harness.Arguments[0]))["motions"].Values)
+        {
+            moving.Last.Listener.OnBinary(Convert.FromBase64String(update["message"].As<string>()));
+            whole.Last.Listener.OnBinary(Convert.FromBase64String(update["whole"].As<string>()));
+            movingRoom.Update();
+            wholeRoom.Update();
+            Equal(wholeRoom.State, movingRoom.State);
+            That(Bits(wholeRoom.State).SequenceEqual(Bits(movingRoom.State)), "zeros have the same sign");
+        }
+    }
+
+    static IEnumerable<long> Bits(JsonValue value) => value.Kind == JsonKind.Number
+        ? new[] { BitConverter.DoubleToInt64Bits(value.As<double>()) } : value.Values.SelectMany(Bits);
 
     public static void JsonPatchesAreAppliedAndChangesAreReported()
     {

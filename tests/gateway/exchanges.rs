@@ -125,7 +125,13 @@ fn documented_bytes_match_the_compact_format() {
         let bytes = quoted.flat_map(str::split_whitespace).map(|byte| u8::from_str_radix(byte, 16).expect("a byte"));
         (tape, bytes.collect::<Vec<_>>())
     });
-    let [(before, whole), (after, patch)] = &samples.collect::<Vec<_>>()[..] else { panic!("not two samples") };
+    let [(before, whole), (after, patch), (last, codes)] = &samples.collect::<Vec<_>>()[..] else {
+        panic!("not three samples")
+    };
     assert_eq!(&before.to_compact(false), whole);
     assert_eq!(after.compact_changes(before, false).as_ref(), Some(patch));
+    let mut motion = roomraft::internals::Motion::default();
+    for (old, new, bytes) in [(before, after, patch), (after, last, codes)] {
+        assert_eq!(new.compact_changes_with_motion(old, false, &mut motion, false), Some((bytes.clone(), None)));
+    }
 }

@@ -1,4 +1,5 @@
-//! Only a client that asks for `listShifts` gets patches that remove and insert the items of a shifted list.
+//! Only a client that asks for `listShifts` gets patches that remove and insert the items of a shifted list, and only
+//! one that asks for `motion` gets predicted numbers.
 
 use std::collections::VecDeque;
 
@@ -39,6 +40,20 @@ impl Chat {
     }
 }
 
+#[derive(Default, Serialize, Deserialize)]
+struct Ball {
+    x: i32,
+}
+
+impl Room for Ball {
+    type Input = Input;
+
+    fn on_input(&mut self, _: &mut RoomContext, _: &Player, _: Input) -> Result<(), RoomError> {
+        self.x += 1_000;
+        Ok(())
+    }
+}
+
 impl Room for Chat {
     type Input = Input;
 
@@ -48,7 +63,7 @@ impl Room for Chat {
     }
 }
 
-/// The next compact message of this kind: 0 for a state, 1 for a patch.
+/// The next compact message of this kind: 0 for a state, 1 for a patch, 5 for one with codes.
 async fn compact(raw: &mut Raw, kind: u8) -> Vec<u8> {
     loop {
         if let Message::Binary(bytes) = raw.next().await.expect("a connection").expect("a message")
@@ -65,6 +80,7 @@ async fn two_servers() -> Vec<Server> {
     for name in ["a", "b"] {
         let server = built(builder(memory.sibling(), name).relay(relay())).await;
         server.room::<Chat>("chat").expect("a valid type");
+        server.room::<Ball>("ball").expect("a valid type");
         server.start().await.expect("the backend is there");
         servers.push(server);
     }
@@ -107,4 +123,27 @@ async fn direct_and_relayed_players_of_one_room_each_get_the_patch_that_they_ask
     for (raw, asks) in &mut players {
         assert_eq!(&compact(raw, 1).await, if *asks { &shifted } else { &by_position });
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn direct_and_relayed_players_get_codes_from_their_second_patch_on_if_they_ask() {
+    let servers = two_servers().await;
+    let mut players: Vec<(Raw, bool)> = Vec::new();
+    for (server, asks) in [(0, true), (0, false), (1, true), (1, false), (0, true)] {
+        let mut raw = Raw::to(&servers[server]).await;
+        let input = json!({ "roomType": "ball", "compactState": true, "listShifts": true, "motion": asks });
+        raw.say(json!([0, 1, "JoinRoom", input])).await;
+        compact(&mut raw, 0).await;
+        players.push((raw, asks));
+        let newcomer = players.len() - 1;
+        players[newcomer].0.say(json!([3, "RoomMessage", { "type": "say", "data": "roll" }])).await;
+        for (place, (raw, asks)) in players.iter_mut().enumerate() {
+            if *asks && place != newcomer {
+                assert_eq!(compact(raw, 5).await, b"$rf\x05\x00\x01\x01", "one exact prediction");
+            } else {
+                compact(raw, 1).await;
+            }
+        }
+    }
+    assert_eq!(servers[0].relayed_players() + servers[1].relayed_players(), 2);
 }

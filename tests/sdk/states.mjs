@@ -3,6 +3,7 @@
 import assert from "node:assert"
 import { readFileSync } from "node:fs"
 import { pathToFileURL } from "node:url"
+import { isDeepStrictEqual } from "node:util"
 import { Client, createClient } from "../../src/gateway/web/roomraft.js"
 
 /** A server that lets everybody in. */
@@ -21,7 +22,7 @@ class Socket {
   close() {}
 }
 
-const updates = JSON.parse(readFileSync(process.argv[2]))
+const { states: updates, motions } = JSON.parse(readFileSync(process.argv[2]))
 
 const isObject = (value) => Object(value) === value
 
@@ -47,6 +48,7 @@ function applied(previous, changes, state) {
 async function replay(field, options, make = (...parts) => new Client(...parts)) {
   const room = await make("server", { WebSocket: Socket, ...options }).joinOrCreate("any")
   assert.strictEqual(Socket.last.input.listShifts, field === "shifted" || undefined, "the option decides on list shifts")
+  if (options.immutableState === false) assert.strictEqual(Socket.last.input.motion, undefined, "a page may write into its state")
   let changes
   room.onState((_, latest) => (changes = latest))
   const reports = []
@@ -81,6 +83,32 @@ for (const [option, isInPlace] of [["freezeState", false], ["immutableState", tr
   const { states } = await replay("message", { [option]: false, listShifts: false }, createClient)
   assert.deepEqual([Object.isFrozen(states.at(-1)), states.at(-1) === states.at(-2)], [false, isInPlace], `without ${option}`)
 }
+
+/** Returns the state and its changes after each of the messages that predict numbers, or of the whole ones. */
+async function follow(field) {
+  const room = await new Client("server", { WebSocket: Socket }).joinOrCreate("any")
+  assert.strictEqual(Socket.last.input.motion, true)
+  let changes
+  room.onState((_, latest) => (changes = latest))
+  const reports = motions.map((update) => {
+    Socket.last.onmessage({ data: Uint8Array.fromBase64(update[field]).buffer })
+    return { state: room.state, changes }
+  })
+  await room.leave()
+  return reports
+}
+
+const wholes = await follow("whole")
+;(await follow("message")).forEach(({ state, changes }, index, reports) => {
+  assert.deepStrictEqual(state, wholes[index].state, `motion ${index} has the server's numbers`)
+  assert.ok(isDeeplyFrozen(state))
+  if (state === changes) return
+  const before = reports[index - 1].state
+  assert.deepStrictEqual(withoutNulls(applied(before, changes, state)), withoutNulls(state), `the changes of motion ${index} lead to its state`)
+  for (const [key, thing] of Object.entries(state.map)) {
+    assert.strictEqual(thing === before.map[key], isDeepStrictEqual(thing, before.map[key]), "what stops stays the same object")
+  }
+})
 
 if (process.argv[3]) {
   const released = await import(pathToFileURL(process.argv[3]))

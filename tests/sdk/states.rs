@@ -8,7 +8,7 @@ use roomraft::internals::Tape;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
-use test_support::{process::Node, releases::Release};
+use test_support::{motion, process::Node, releases::Release};
 
 /// Generates states with every JSON type, and with keys that JavaScript reorders.
 fn states() -> impl Strategy<Value = Value> {
@@ -61,7 +61,8 @@ impl Serialize for Key<'_> {
     }
 }
 
-/// Writes a file of compact messages, without and with list shifts, each paired with the expected state.
+/// Writes a file of compact messages. Its `states` are without and with list shifts, and each has the expected state.
+/// Its `motions` predict numbers, and each has the expected state as a whole message.
 pub(crate) fn corpus() -> NamedTempFile {
     let mut runner = TestRunner::deterministic();
     let (mut last, mut next) = (Tape::default(), Tape::default());
@@ -84,7 +85,11 @@ pub(crate) fn corpus() -> NamedTempFile {
     assert!(messages.len() > 1_000, "most states differ");
     assert!(messages.iter().filter(|both| both["message"] != both["shifted"]).count() > 80, "lists shift");
     let file = NamedTempFile::new().expect("a throwaway file");
-    std::fs::write(&file, json!(messages).to_string()).expect("written");
+    let motions = motion::updates(1, 1_500)
+        .into_iter()
+        .map(|update| json!({ "message": STANDARD.encode(update.message), "whole": STANDARD.encode(update.whole) }));
+    let corpus = json!({ "states": messages, "motions": motions.collect::<Value>() });
+    std::fs::write(&file, corpus.to_string()).expect("written");
     file
 }
 

@@ -19,6 +19,7 @@ pub mod line;
 pub mod log;
 pub mod managers;
 pub mod manual;
+pub mod motion;
 pub mod network;
 pub mod ordered_map;
 pub mod player;

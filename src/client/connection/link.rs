@@ -16,6 +16,7 @@ use crate::{
         net::{Arrival, Closure, FromRoom, Recent, Wire, WireOptions},
     },
     protocol::{Acknowledgement, Packet, call, encode_heartbeat, message},
+    state::read_tick,
 };
 
 /// The kind of the short packet of a step.
@@ -254,7 +255,10 @@ impl Link {
             }
             Arrival::Room(message) => Some(Heard::Room(message)),
             Arrival::Recent(recent) => Some(Heard::Recent(recent)),
-            Arrival::Binary(data) => Some(Heard::Binary(data)),
+            Arrival::Binary(data) => Some(match read_tick(&data) {
+                Some(numbers) => Heard::Notice(message::TICK.to_owned(), numbers.into()),
+                None => Heard::Binary(data),
+            }),
             Arrival::Closed(closure) => {
                 if matches!(closure.exceeded, Some(Exceeded::Outgoing | Exceeded::Malformed)) {
                     self.ending.get_or_insert(Ending::RejectedPacket);

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::{
     client::net::FromRoom,
     protocol::{StateUpdate, message},
-    state::{Compact, Tree},
+    state::{Compact, SeenMotion, Tree},
 };
 
 /// The shared state and the player's own, of one moment.
@@ -31,6 +31,8 @@ pub(super) struct Malformed;
 #[derive(Debug, Default)]
 pub(super) struct View {
     pub(super) states: States,
+    /// That of the shared state, and of the own one.
+    motions: [SeenMotion; 2],
     is_pair_announced: bool,
     /// The shared state, while the player's own is on its way.
     held: Option<Change>,
@@ -61,7 +63,8 @@ impl View {
         let is_own = change.is_own();
         let States { shared, own, versions } = &mut self.states;
         let (state, version) = if is_own { (&mut *own, &mut versions.1) } else { (shared, &mut versions.0) };
-        let (changed, is_whole) = change.apply(state.clone().unwrap_or_default()).ok_or(Malformed)?;
+        let motion = &mut self.motions[usize::from(is_own)];
+        let (changed, is_whole) = change.apply(state.clone().unwrap_or_default(), motion).ok_or(Malformed)?;
         *state = Some(changed);
         *version += 1;
         // The server sends the player's own state next, if there is any.
@@ -81,11 +84,11 @@ impl Change {
     }
 
     /// Returns the new state, and whether the message has replaced it.
-    fn apply(self, mut state: Tree) -> Option<(Tree, bool)> {
+    fn apply(self, mut state: Tree, motion: &mut SeenMotion) -> Option<(Tree, bool)> {
         let FromRoom { message, update, .. } = match self {
             Self::Json(from_room) => *from_room,
             Self::Compact(bytes) => {
-                return Compact::of(&bytes).and_then(|compact| Some((compact.apply(state)?, compact.is_whole)));
+                return Compact::of(&bytes).and_then(|compact| Some((compact.apply(state, motion)?, compact.is_whole)));
             }
         };
         match update {

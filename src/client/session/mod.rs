@@ -30,7 +30,7 @@ use super::{
 use crate::{
     protocol::{
         Acknowledgement, COUNTS, HANDLED, JoinRoomOutput, LAST_SEND, PLAYER_DATA, REMEMBERS, SeenMessages, StateUpdate,
-        UNCERTAIN_SENDS, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, message,
+        UNCERTAIN_SENDS, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_MOTION, WANTS_REASONS, call, message,
     },
     state::Compact,
 };
@@ -519,7 +519,7 @@ pub(super) fn resume_call(token: &str, login: Login, context: &Context) -> Call 
 }
 
 fn with_capabilities(mut input: Value, context: &Context) -> Value {
-    let compact = (context.handle == Handle::Lobby).then_some(["compactState", WANTS_LIST_SHIFTS]);
+    let compact = (context.handle == Handle::Lobby).then_some(["compactState", WANTS_LIST_SHIFTS, WANTS_MOTION]);
     for name in
         ["reservations", WANTS_ADDRESSES, WANTS_REASONS, COUNTS].into_iter().chain(compact.into_iter().flatten())
     {

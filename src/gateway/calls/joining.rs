@@ -358,6 +358,7 @@ impl Caller {
             .map(Into::into);
         self.connection.set_arrival(Arrival { player_data, ..extras.arrival.clone() });
         self.connection.set_reads_list_shifts(extras.list_shifts);
+        self.connection.set_reads_motion(extras.motion);
         self.connection.reset_sends();
     }
 

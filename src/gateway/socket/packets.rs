@@ -10,9 +10,9 @@ use crate::{
     protocol::{
         ATTEMPT, AuthenticateInput, CAMEL_CASE, CANCELS, COUNTS, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput,
         JoinRoomInput, LAST_SEND, LEFT_SEATS, ListRoomsInput, PLAYER_DATA, Packet, PacketError, PlayerInput, REMEMBERS,
-        RETURNS, ROOM_KEY, ReconnectRoomInput, RequestId, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call,
-        call_id, is_message, lenient, message, normalize_names, not_handled, resolve_create, resolve_room_key,
-        split_send_number, step_data, take_relay_offer,
+        RETURNS, ROOM_KEY, ReconnectRoomInput, RequestId, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_MOTION,
+        WANTS_REASONS, call, call_id, is_message, lenient, message, normalize_names, not_handled, resolve_create,
+        resolve_room_key, split_send_number, step_data, take_relay_offer,
     },
     room::SessionToken,
     util::key_order::KeyOrder,
@@ -95,6 +95,7 @@ pub(in crate::gateway) struct EntryExtras {
     pub(in crate::gateway) creates: bool,
     pub(in crate::gateway) returns: Option<bool>,
     pub(in crate::gateway) list_shifts: bool,
+    pub(in crate::gateway) motion: bool,
     /// Without its `player_data`.
     pub(in crate::gateway) arrival: Arrival,
     /// That of a `ReconnectRoom`.
@@ -117,6 +118,7 @@ impl EntryExtras {
             creates,
             returns: take(RETURNS).as_bool(),
             list_shifts: take(WANTS_LIST_SHIFTS) == true,
+            motion: take(WANTS_MOTION) == true,
             arrival: Arrival {
                 counts: take(COUNTS) == true,
                 remembers: is_reconnect && take(REMEMBERS) == true,

@@ -674,8 +674,8 @@ function isMessage([type]) {
   return type !== OWN;
 }
 
-// src/sdk/js/src/link.js
-var PACKET = { request: 0, response: 1, error: 2, message: 3, step: 8, heartbeat: 9 };
+// src/sdk/js/src/motion.js
+var scratch = new DataView(new ArrayBuffer(8));
 
 // src/sdk/js/src/state.js
 function updated(value, { data, whole, patch = !1, nulls = [] }, { freezeState }) {
@@ -697,6 +697,9 @@ function merged(value, patch, isDeep) {
 function withNull(value, [key, ...rest]) {
   return { ...value, [key]: rest.length ? withNull(value[key], rest) : null };
 }
+
+// src/sdk/js/src/link.js
+var PACKET = { request: 0, response: 1, error: 2, message: 3, step: 8, heartbeat: 9 };
 
 // src/sdk/js/testing/test_player.js
 var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {

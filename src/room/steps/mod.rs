@@ -103,7 +103,7 @@ impl Steps {
     }
 
     /// Builds the payload of the `$tick` message for a player or a spectator.
-    pub(crate) fn report(&self, player: Option<&PlayerId>, rate: u32, now_ms: u64) -> Value {
+    pub(crate) fn report(&self, player: Option<&PlayerId>, rate: u32, now_ms: u64) -> Vec<u64> {
         let queue = player.and_then(|player| self.queues.get(player));
         [self.tick, rate.into()].into_iter().chain(queue.into_iter().flat_map(|queue| queue.report(now_ms))).collect()
     }

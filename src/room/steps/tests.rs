@@ -96,7 +96,7 @@ proptest! {
     #[test]
     fn inputs_apply_once_and_in_order_across_crashes(events in events()) {
         play(&events, |_, room, _| {
-            let applied = room.steps.report(Some(&ada()), RATE, 0)[2].as_u64().unwrap_or(0);
+            let applied = room.steps.report(Some(&ada()), RATE, 0).get(2).copied().unwrap_or(0);
             assert_eq!(room.inputs, (1..=applied).map(Value::from).collect::<Vec<_>>());
         });
     }
@@ -191,8 +191,8 @@ fn step_without_input_repeats_the_last_input_even_after_restore() {
         json!(told),
         json!([["left", 4.5, true], ["left", 5.5, false], ["up", 11.0, false], ["down", 11.0, false]])
     );
-    assert_eq!(room.steps.report(Some(&ada()), RATE, 70), json!([13, RATE, 6, 0, 70]));
-    assert_eq!(room.steps.report(None, RATE, 70), json!([13, RATE]));
+    assert_eq!(room.steps.report(Some(&ada()), RATE, 70), [13, RATE.into(), 6, 0, 70]);
+    assert_eq!(room.steps.report(None, RATE, 70), [13, RATE.into()]);
 }
 
 #[test]

@@ -100,7 +100,8 @@ export class Client {
     const book = new AddressBook(urls)
     const { immutableState = true, freezeState = immutableState, listShifts = true, keepMessages = true, singleSearch = true } = options
     const queues = { pastMatches: new PastMatches(), singleSearches: singleSearch ? new Set() : undefined }
-    const capabilities = { ...CAPABILITIES, listShifts: listShifts ? true : undefined }
+    // A page that writes into its state would spoil the predictions.
+    const capabilities = { ...CAPABILITIES, ...(listShifts && { listShifts: true }), ...(listShifts && freezeState && { motion: true }) }
     const states = { immutableState: immutableState || freezeState, freezeState, keepMessages, capabilities }
     const connections = { Socket, token: this.#login.token, addresses: book, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe }
     const describeAttempt = () => ({ attempt: [this.#id, ++this.#attempts], left: this.#leaves.size ? Array.from(this.#leaves.keys()) : undefined })

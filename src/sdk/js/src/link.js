@@ -5,6 +5,7 @@ import { Heartbeat } from "./heartbeat.js"
 import { toJson } from "./json.js"
 import { links, watchPageCache } from "./page_cache.js"
 import { preciseNow } from "./runtime.js"
+import { Reader } from "./state.js"
 
 /** @typedef {import("./client.js").Config} Config */
 /** @typedef {{ resolve: (response?: any) => void, reject: (error: Error) => void, sentCount: number, name?: string }} Pending */
@@ -170,7 +171,7 @@ export class Link {
   /** @param {string | ArrayBuffer} packet */
   #read(packet) {
     if (this.error) return
-    const [kind, id, data, message, detail] = typeof packet === "string" ? JSON.parse(packet) : [PACKET.message, BINARY, packet]
+    const [kind, id, data, message, detail] = typeof packet === "string" ? JSON.parse(packet) : asPacket(packet)
     if (kind === PACKET.heartbeat) {
       this.#confirm(this.heartbeat.onReply(preciseNow(), id))
       return this.onEcho?.({ handled: data, uncertain: message })
@@ -250,4 +251,10 @@ function openSocket(Socket, url) {
 /** @param {Link} link The server keeps a seat that the player had before its call. */
 export function giveUpSeat(link) {
   return link.request("LeaveRoom", { cancels: true }, LEAVE_TIMEOUT_MS).catch(() => {})
+}
+
+/** @param {ArrayBuffer} buffer */
+function asPacket(buffer) {
+  const tick = new Reader(buffer).tick()
+  return [PACKET.message, tick ? "$tick" : BINARY, tick ?? buffer]
 }

@@ -1,13 +1,17 @@
 // Applies the server's state messages: the compact binary form, and JSON patches.
 import { own } from "./json.js"
+import { changeOf, Codes } from "./motion.js"
 import { decodeUtf8 } from "./utf8.js"
 
 /** @typedef {Pick<import("roomraft").ClientOptions, "immutableState" | "freezeState">} StateOptions */
+/** @typedef {import("./motion.js").Motion} Motion */
+/** @typedef {{ target: any, isList: boolean, keys?: string[], changes: any, motion: any[], at: number }} Level A list or object that changes. */
 /**
  * @typedef {string[] & { list?: unknown[] }} Keys All versions of an object share them. If it is frozen, a patch changes the `list`
  * of its values, and builds the next version from that. To change a copy would look up each key three more times.
  */
 
+const TYPE = { patch: 1, own: 2, motion: 4, tick: 8 }
 const STEP = { descend: 2, numbers: 3, remove: 4, insert: 5, repeat: 6 }
 /**
  * The keys of the objects in a state, in the order of the server. An entry costs more than the patch of a small object, so
@@ -15,6 +19,8 @@ const STEP = { descend: 2, numbers: 3, remove: 4, insert: 5, repeat: 6 }
  * @type {WeakMap<object, Keys>}
  */
 const KEYS = new WeakMap()
+/** @type {WeakMap<object, Motion>} What the patch that has led to a state has changed. */
+const MOTIONS = new WeakMap()
 /** V8 keeps a larger object as a hash table. It is slow to spread, and faster to fill before it has a prototype. */
 const SMALL_KEYS_MAX = 128
 
@@ -23,6 +29,8 @@ export class Reader {
   /** @type {string[]} */
   #names = []
   #at = 4
+  /** @type {Codes | undefined} */
+  #codes
   #bytes
   #view
   #options
@@ -33,7 +41,15 @@ export class Reader {
     this.#bytes = new Uint8Array(buffer)
     this.#view = new DataView(buffer)
     this.isState = String.fromCharCode(...this.#bytes.subarray(0, 3)) === "$rf"
-    this.isOwn = this.#bytes[3] > 1
+    this.isOwn = (this.#bytes[3] & TYPE.own) > 0
+  }
+
+  /** Returns the numbers of a binary `$tick`, and nothing for any other message. */
+  tick() {
+    if (!this.isState || this.#bytes[3] !== TYPE.tick) return
+    const numbers = []
+    while (this.#at < this.#bytes.length) numbers.push(this.#number(0, false))
+    return numbers
   }
 
   /**
@@ -48,26 +64,41 @@ export class Reader {
 
   /** @param {any} value */
   #read(value) {
-    if (this.#bytes[3] % 2) {
-      const length = this.#number(0, false)
-      const steps = new /** @type {typeof Reader} */ (this.constructor)(this.#view.buffer)
-      steps.#at = this.#at
-      this.#at += length
-      const next = { value, changes: value }
-      next.changes = this.#change(next, "value", steps)
-      return next
+    if (!(this.#bytes[3] & TYPE.patch)) {
+      value = this.#value()
+      return { value, changes: value }
     }
-    value = this.#value()
-    return { value, changes: value }
+    if (this.#bytes[3] & TYPE.motion) {
+      const pace = this.#number(0)
+      this.#codes = new Codes(this.#bytes, this.#skip(), pace)
+    }
+    let steps
+    if (!this.#codes || this.#at < this.#bytes.length) {
+      steps = new /** @type {typeof Reader} */ (this.constructor)(this.#view.buffer)
+      steps.#at = this.#skip()
+    }
+    const motion = (this.#codes && MOTIONS.get(value)) || []
+    const next = { value, changes: value }
+    next.changes = this.#change(next, "value", motion, steps)
+    MOTIONS.set(next.value, motion)
+    return next
+  }
+
+  /** Skips bytes that follow their length, and returns where they begin. */
+  #skip() {
+    const length = this.#number(0, false)
+    return (this.#at += length) - length
   }
 
   /**
-   * Changes or replaces the list or object `parent[name]`, and returns the changes.
+   * Changes or replaces the list or object `parent[name]`, updates its motion, and returns the changes.
    * @param {any} parent
    * @param {string | number} name
-   * @param {Reader} steps
+   * @param {any[]} motion
+   * @param {Reader} [steps] Without them, only codes apply.
+   * @returns {any}
    */
-  #change(parent, name, steps) {
+  #change(parent, name, motion, steps) {
     const old = parent[name]
     const noted = KEYS.get(old)
     const keys = Array.isArray(old) ? undefined : (noted ?? Object.keys(old))
@@ -75,38 +106,12 @@ export class Reader {
     const changes = isLarge ? Object.create(null) : {}
     let target = noted && this.#options.freezeState ? (noted.list ??= valuesOf(old, noted)) : this.#writable(old, isLarge)
     const isList = Array.isArray(target)
-    let hasShifted = false
-    for (let at = 0, last = 0; ; ) {
-      const step = steps.#number(0, false)
-      const action = step & 7
-      at += step >> 3
-      if (!action) break
-      if (action === STEP.insert || action === STEP.remove) hasShifted = true
-      const packed = action === STEP.numbers || action === STEP.remove || action === STEP.repeat ? steps.#bytes[steps.#at++] : 8
-      if (action === STEP.remove) {
-        if (isList) target.splice(at, packed >> 3)
-        for (const key of keys?.splice(at, packed >> 3) ?? []) {
-          if (!isList) delete target[key]
-          changes[own(changes, key)] = null
-        }
-        continue
-      }
-      if (action === STEP.insert) keys?.splice(at, 0, this.#key())
-      if (action === STEP.insert && isList) target.splice(at, 0, null)
-      for (const end = at + (packed >> 3); at < end; at++) {
-        const key = keys ? own(changes, keys[at]) : at
-        const place = isList ? at : own(target, key)
-        const after = steps.#at
-        if (action === STEP.descend) last = after
-        if (action === STEP.repeat) steps.#at = last
-        if (action === STEP.descend || action === STEP.repeat) {
-          changes[key] = this.#change(target, place, steps)
-        } else {
-          changes[key] = target[place] = action === STEP.numbers ? this.#number(packed & 7) : this.#value()
-        }
-        if (action === STEP.repeat) steps.#at = after
-      }
-    }
+    const level = { target, isList, keys, changes, motion, at: 0 }
+    const hasShifted = steps && this.#follow(level, steps)
+    this.#advance(level, motion.length)
+    while (motion.length && !motion[motion.length - 1]) motion.pop()
+    // All has stopped, so it stays the same object.
+    if (!steps && !motion.length) return
     if (keys && isList) target = objectOf(keys, target)
     // Otherwise a new key would be the last, and not where the other clients have it.
     else if (keys && hasShifted && this.#options.freezeState) target = objectOf(keys, valuesOf(target, keys))
@@ -116,6 +121,81 @@ export class Reader {
     if (isLarge) Object.setPrototypeOf(changes, Object.prototype)
     // Indexes mean nothing once the items of an array have moved.
     return hasShifted && !keys ? Array.from(target) : changes
+  }
+
+  /**
+   * Applies the steps of one list or object, and returns whether children have come or gone.
+   * @param {Level} level @param {Reader} steps
+   */
+  #follow(level, steps) {
+    const { target, isList, keys, changes, motion } = level
+    let hasShifted = false
+    for (let last = 0; ; ) {
+      const step = steps.#number(0, false)
+      const action = step & 7
+      if (!action) return hasShifted
+      this.#advance(level, level.at + (step >> 3))
+      let { at } = level
+      // A wide gap would turn the array into a hash table.
+      if (motion.length < at) motion.length = at
+      if (action === STEP.insert || action === STEP.remove) hasShifted = true
+      const packed = action === STEP.numbers || action === STEP.remove || action === STEP.repeat ? steps.#bytes[steps.#at++] : 8
+      if (action === STEP.remove) {
+        motion.splice(at, packed >> 3)
+        if (isList) target.splice(at, packed >> 3)
+        for (const key of keys?.splice(at, packed >> 3) ?? []) {
+          if (!isList) delete target[key]
+          changes[own(changes, key)] = null
+        }
+        continue
+      }
+      if (action === STEP.insert) {
+        motion.splice(at, 0, undefined)
+        keys?.splice(at, 0, this.#key())
+        if (isList) target.splice(at, 0, null)
+      }
+      for (level.at += packed >> 3; at < level.at; at++) {
+        const key = keys ? own(changes, keys[at]) : at
+        const place = isList ? at : own(target, key)
+        const after = steps.#at
+        if (action === STEP.descend) last = after
+        if (action === STEP.repeat) steps.#at = last
+        if (action === STEP.descend || action === STEP.repeat) {
+          changes[key] = this.#change(target, place, (motion[at] ??= []), steps)
+          if (!motion[at].length) motion[at] = undefined
+        } else {
+          const value = action === STEP.numbers ? this.#number(packed & 7) : this.#value()
+          motion[at] = action === STEP.numbers ? { kind: packed & 7, change: changeOf(target[place], value) } : undefined
+          changes[key] = target[place] = value
+        }
+        if (action === STEP.repeat) steps.#at = after
+      }
+    }
+  }
+
+  /**
+   * Skips children, and applies their codes.
+   * @param {Level} level @param {number} end
+   */
+  #advance(level, end) {
+    const { target, isList, keys, changes, motion } = level
+    for (let at = level.at; at < end && at < motion.length; at++) {
+      const moving = motion[at]
+      if (!moving) continue
+      const key = keys ? keys[at] : at
+      const place = isList ? at : key
+      const isNested = Array.isArray(moving)
+      const change = isNested ? this.#change(target, place, moving) : this.#codes?.next(target[place], moving)
+      if (change === undefined) {
+        motion[at] = undefined
+        continue
+      }
+      changes[own(changes, key)] = change
+      if (isNested) continue
+      moving.change = changeOf(target[place], change)
+      target[place] = change
+    }
+    level.at = end
   }
 
   /** @param {any} value An array or object that is about to change. @param {boolean} [isLarge] */

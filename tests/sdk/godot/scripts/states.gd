@@ -7,10 +7,17 @@ const Compact := preload("res://addons/roomraft/internal/compact.gd")
 func test_each_state_is_the_servers_and_stays_so() -> void:
 	_replay("message")
 	_replay("shifted")
+	var state: Variant = null
+	var motion := []
+	for update: Dictionary in read_json(arguments[0]).motions:
+		var reader := Compact.new(Marshalls.base64_to_raw(update.message))
+		state = reader.read(state, motion)
+		var whole: Variant = Compact.new(Marshalls.base64_to_raw(update.whole)).read(null)
+		expect([reader.is_broken, var_to_bytes(state) == var_to_bytes(whole)], [false, true])
 
 
 func _replay(field: String) -> void:
-	var updates: Array = read_json(arguments[0])
+	var updates: Array = read_json(arguments[0]).states
 	var states := [null]
 	for update: Dictionary in updates:
 		var reader := Compact.new(Marshalls.base64_to_raw(update[field]))
@@ -30,7 +37,7 @@ func test_damaged_messages_raise_no_script_error() -> void:
 	var random := RandomNumberGenerator.new()
 	random.seed = 1
 	var state: Variant = null
-	for update: Dictionary in read_json(arguments[0]):
+	for update: Dictionary in read_json(arguments[0]).states:
 		var bytes := Marshalls.base64_to_raw(update.message)
 		var cut := Compact.new(bytes.slice(0, random.randi_range(4, bytes.size() - 1)))
 		cut.read(state)

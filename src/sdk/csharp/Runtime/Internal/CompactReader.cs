@@ -8,6 +8,7 @@ namespace Roomraft.Internal
     sealed class CompactReader
     {
         const int End = 0, Descend = 2, Numbers = 3, Remove = 4, Insert = 5, Repeat = 6;
+        const int OwnType = 2, MotionType = 4, TickType = 8;
 
         readonly byte[] _bytes;
         readonly List<string> _names = new List<string>();
@@ -15,6 +16,7 @@ namespace Roomraft.Internal
         int _at = 4;
         /// <summary>The position in the steps.</summary>
         int _step;
+        MotionCodes _codes;
 
         CompactReader(byte[] bytes)
         {
@@ -23,20 +25,37 @@ namespace Roomraft.Internal
 
         public static bool IsState(byte[] bytes) => bytes.Length > 3 && bytes[0] == '$' && bytes[1] == 'r' && bytes[2] == 'f';
 
-        public static bool IsOwn(byte[] bytes) => bytes[3] > 1;
+        public static bool IsOwn(byte[] bytes) => (bytes[3] & OwnType) != 0;
 
         public static bool IsWhole(byte[] bytes) => bytes[3] % 2 == 0;
 
-        public static JsonValue Read(byte[] bytes, JsonValue previous)
+        /// <summary>Returns the numbers of a binary <c>$tick</c>, and null for any other message.</summary>
+        public static JsonValue Tick(byte[] bytes)
+        {
+            if (!IsState(bytes) || bytes[3] != TickType || bytes[bytes.Length - 1] > 127) return null;
+            var reader = new CompactReader(bytes);
+            var numbers = new List<JsonValue>(5);
+            while (reader._at < bytes.Length) numbers.Add(JsonValue.Of(reader.Varint(ref reader._at)));
+            return JsonValue.Array(numbers.ToArray());
+        }
+
+        /// <summary>Updates <paramref name="motion"/>, which has what the last patch has changed.</summary>
+        public static JsonValue Read(byte[] bytes, JsonValue previous, List<Motion> motion)
         {
             var reader = new CompactReader(bytes);
+            var hasCodes = (bytes[3] & MotionType) != 0;
+            if (!hasCodes) motion.Clear();
             try
             {
                 if (IsWhole(bytes)) return reader.Value();
-                var length = reader.Length();
-                reader._step = reader._at;
-                reader._at += length;
-                return reader.Changed(previous);
+                if (hasCodes)
+                {
+                    var pace = reader.Signed();
+                    reader._codes = new MotionCodes(bytes, reader.Skip(), pace);
+                }
+                var hasSteps = !hasCodes || reader._at < bytes.Length;
+                if (hasSteps) reader._step = reader.Skip();
+                return reader.Changed(previous, motion, hasSteps);
             }
             catch (Exception error) when (error is IndexOutOfRangeException || error is ArgumentException)
             {
@@ -44,22 +63,30 @@ namespace Roomraft.Internal
             }
         }
 
+        /// <summary>Skips bytes that follow their length, and returns where they begin.</summary>
+        int Skip()
+        {
+            var length = Length();
+            return (_at += length) - length;
+        }
+
         /// <summary>Builds the result from front to back, so that an insertion or a removal moves no other child.</summary>
-        JsonValue Changed(JsonValue old)
+        JsonValue Changed(JsonValue old, List<Motion> motion, bool hasSteps)
         {
             var isObject = old.Kind == JsonKind.Object;
             var values = new List<JsonValue>(old.Count);
             // Copied only if fields come or go.
             List<string> keys = null;
             int at = 0, keysAt = 0, lastDescent = 0;
-            for (var step = Varint(ref _step); (step & 7) != End; step = Varint(ref _step))
+            for (var step = hasSteps ? Varint(ref _step) : End; (step & 7) != End; step = Varint(ref _step))
             {
                 var action = (int)(step & 7);
-                Keep(old.ValueArray, ref at, at + (int)(step >> 3), values);
+                Advance(old, ref at, at + (int)(step >> 3), values, motion);
                 if (isObject && (action == Insert || action == Remove))
                     Keep(old.KeyArray, ref keysAt, at, keys = keys ?? new List<string>(old.Count));
                 if (action == Insert)
                 {
+                    if (values.Count < motion.Count) motion.Insert(values.Count, null);
                     keys?.Add(Key());
                     values.Add(Value());
                     continue;
@@ -67,33 +94,64 @@ namespace Roomraft.Internal
                 var packed = action == Numbers || action == Remove || action == Repeat ? _bytes[_step++] : 8;
                 var end = at + (packed >> 3);
                 if (end > old.Count) throw new IndexOutOfRangeException();
+                while (motion.Count < values.Count + end - at) motion.Add(null);
+                if (action == Remove) motion.RemoveRange(values.Count, end - at);
                 if (action == Remove) at = keysAt = end;
                 if (action == Descend) lastDescent = _step;
                 for (; at < end; at++)
                 {
-                    if (action == Descend) values.Add(Changed(old[at]));
-                    else if (action == Repeat) values.Add(ChangedAgain(old[at], lastDescent));
-                    else values.Add(action == Numbers ? Number(packed & 7) : Value());
+                    var place = values.Count;
+                    if (action == Descend || action == Repeat)
+                    {
+                        var after = _step;
+                        _step = lastDescent;
+                        values.Add(ChangedChild(old[at], motion, place, true));
+                        if (action == Repeat) _step = after;
+                        continue;
+                    }
+                    values.Add(action == Numbers ? Number(packed & 7) : Value());
+                    motion[place] = action != Numbers ? null
+                        : new Motion { Kind = packed & 7, Change = Motion.ChangeOf(old[at], values[place]) };
                 }
             }
-            Keep(old.ValueArray, ref at, old.Count, values);
+            Advance(old, ref at, old.Count, values, motion);
+            while (motion.Count > 0 && motion[motion.Count - 1] == null) motion.RemoveAt(motion.Count - 1);
+            if (!hasSteps && motion.Count == 0) return old;
             if (!isObject) return JsonValue.Array(values.ToArray());
             if (keys != null) Keep(old.KeyArray, ref keysAt, old.Count, keys);
             return JsonValue.Object(keys?.ToArray() ?? old.KeyArray, values.ToArray());
         }
 
-        static void Keep<T>(T[] old, ref int at, int end, List<T> kept)
+        JsonValue ChangedChild(JsonValue old, List<Motion> motion, int place, bool hasSteps)
         {
-            while (at < end) kept.Add(old[at++]);
+            var children = motion[place]?.Children ?? new List<Motion>();
+            var changed = Changed(old, children, hasSteps);
+            motion[place] = children.Count == 0 ? null : motion[place] ?? new Motion { Children = children };
+            return changed;
         }
 
-        JsonValue ChangedAgain(JsonValue old, int steps)
+        /// <summary>Passes on the children that the steps skip, after their codes.</summary>
+        void Advance(JsonValue old, ref int at, int end, List<JsonValue> values, List<Motion> motion)
         {
-            var after = _step;
-            _step = steps;
-            var changed = Changed(old);
-            _step = after;
-            return changed;
+            while (at < end)
+            {
+                var child = old.ValueArray[at++];
+                var moving = values.Count < motion.Count ? motion[values.Count] : null;
+                if (moving?.Children != null) child = ChangedChild(child, motion, values.Count, false);
+                else if (moving != null)
+                {
+                    var next = _codes?.Next(child.Number, moving);
+                    if (next == null) motion[values.Count] = null;
+                    else moving.Change = Motion.ChangeOf(child, next);
+                    child = next ?? child;
+                }
+                values.Add(child);
+            }
+        }
+
+        static void Keep(string[] old, ref int at, int end, List<string> kept)
+        {
+            while (at < end) kept.Add(old[at++]);
         }
 
         JsonValue Value()
@@ -127,9 +185,14 @@ namespace Roomraft.Internal
         {
             if (kind == 1) return JsonValue.Of(BitConverter.ToSingle(_bytes, (_at += 4) - 4));
             if (kind == 2) return JsonValue.Of(BitConverter.ToDouble(_bytes, (_at += 8) - 8));
-            var folded = Varint(ref _at);
-            var number = (long)(folded >> 1) ^ -(long)(folded & 1);
+            var number = Signed();
             return JsonValue.Of(kind == 0 ? number : number / (kind == 3 ? 10.0 : 100.0));
+        }
+
+        long Signed()
+        {
+            var folded = Varint(ref _at);
+            return (long)(folded >> 1) ^ -(long)(folded & 1);
         }
 
         int Length()

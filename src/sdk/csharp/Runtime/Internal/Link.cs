@@ -162,7 +162,9 @@ namespace Roomraft.Internal
         void ITransportListener.OnBinary(byte[] bytes) => WhileOpen(() =>
         {
             Heartbeat.OnPacket();
-            Pass(new Incoming { Bytes = bytes, Size = bytes.Length });
+            var tick = CompactReader.Tick(bytes);
+            if (tick != null) Pass(new Incoming { Name = "$tick", Data = tick, Size = bytes.Length });
+            else Pass(new Incoming { Bytes = bytes, Size = bytes.Length });
         });
 
         void ITransportListener.OnClose(int code, string reason) => WhileOpen(() =>

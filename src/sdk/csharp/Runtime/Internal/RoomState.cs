@@ -1,5 +1,7 @@
 namespace Roomraft.Internal
 {
+    using System.Collections.Generic;
+
     /// <summary>
     /// Applies state messages as they arrive, and publishes each version for the game's next Update. The shared state and the
     /// player's own state of one moment are one version.
@@ -13,6 +15,7 @@ namespace Roomraft.Internal
         readonly Loop _loop;
         readonly Backlog _backlog;
         readonly Backlog.Lane _versions = Backlog.Lane.OfVersions();
+        readonly List<Motion> _sharedMotion = new List<Motion>(), _ownMotion = new List<Motion>();
         JsonValue _shared;
         JsonValue _own;
         /// <summary>What the game is shown of <see cref="_own"/>: after a whole state, the last one for a moment.</summary>
@@ -47,7 +50,8 @@ namespace Roomraft.Internal
             if (!isCompact && type != "$state" && type != "$own") return false;
             var isOwn = isCompact ? CompactReader.IsOwn(bytes) : type == "$own";
             var previous = (isOwn ? _own : _shared) ?? JsonValue.Null;
-            var next = isCompact ? CompactReader.Read(bytes, previous) : Patches.Apply(previous, message.Data);
+            var motion = isOwn ? _ownMotion : _sharedMotion;
+            var next = isCompact ? CompactReader.Read(bytes, previous, motion) : Patches.Apply(previous, message.Data);
             if (isOwn) _shownOwn = _own = next;
             else SetShared(next, isCompact ? CompactReader.IsWhole(bytes) : message.Data["whole"].IsTrue);
             if (isOwn || !_isPairAnnounced) Publish();

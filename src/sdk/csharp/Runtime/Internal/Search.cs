@@ -45,7 +45,7 @@ namespace Roomraft.Internal
         public Call Returning(bool returns) => new Call(Name, Input.With("returns", returns), IsRepeated);
 
         /// <summary>The request that also asks for patches in which the items of a list may shift.</summary>
-        public Call WithListShifts() => new Call(Name, Input.With("listShifts", true), IsRepeated);
+        public Call WithListShifts() => new Call(Name, Input.With("listShifts", true).With("motion", true), IsRepeated);
 
         /// <summary>The request for the target of a redirect.</summary>
         public Call Redirected(JsonValue redirect)

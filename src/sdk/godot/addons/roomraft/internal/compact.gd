@@ -4,6 +4,11 @@ extends RefCounted
 # Patches name the fields of an object by their places. So states are read-only, and a patch copies
 # what it changes.
 
+const _MotionCodes := preload("motion_codes.gd")
+
+const OWN_TYPE := 2
+const MOTION_TYPE := 4
+const TICK_TYPE := 8
 const END := 0
 const SET := 1
 const INTO := 2
@@ -22,6 +27,7 @@ var _size: int
 var _at := 4
 var _step_at := 0
 var _names: Array[String] = []
+var _codes: _MotionCodes
 
 
 func _init(bytes: PackedByteArray) -> void:
@@ -34,38 +40,72 @@ static func is_state(bytes: PackedByteArray) -> bool:
 
 
 static func is_own(bytes: PackedByteArray) -> bool:
-	return bytes[3] > 1
+	return bytes[3] & OWN_TYPE != 0
 
 
 static func is_whole(bytes: PackedByteArray) -> bool:
 	return bytes[3] % 2 == 0
 
 
-func read(old: Variant) -> Variant:
+static func is_tick(bytes: PackedByteArray) -> bool:
+	return is_state(bytes) and bytes[3] == TICK_TYPE
+
+
+func read_tick() -> Array:
+	var numbers := []
+	while _at < _size and not is_broken:
+		numbers.append(_varint())
+	return numbers
+
+
+# Updates `motion`, which has an entry for each child up to the last that the last patch has
+# changed: null, `[kind, change]` for a number, or the same list for a list or an object.
+func read(old: Variant, motion := []) -> Variant:
+	var has_codes := _bytes[3] & MOTION_TYPE != 0
+	if not has_codes:
+		motion.clear()
 	if is_whole(_bytes):
 		return _value()
+	if has_codes:
+		var pace: int = _number(0)
+		_codes = _MotionCodes.new(_bytes.slice(_skip(), _at), pace)
+	var has_steps := not has_codes or _at < _size
+	if has_steps:
+		_step_at = _skip()
+	var value: Variant = _patched(old, motion, has_steps)
+	is_broken = is_broken or (has_codes and _codes.is_broken)
+	return value
+
+
+# Skips bytes that follow their length, and returns where they begin.
+func _skip() -> int:
 	var length := _varint()
-	_step_at = _at
 	_at += length
-	return _patched(old)
+	return _at - length
 
 
-func _patched(old: Variant) -> Variant:
-	if old is Array:
-		var items := (old as Array).duplicate()
-		_change(items, [], false)
-		items.make_read_only()
-		return items
-	if not old is Dictionary:
+func _patched(old: Variant, motion: Array, has_steps: bool) -> Variant:
+	var has_keys := old is Dictionary
+	if not (has_keys or old is Array):
 		is_broken = true
 		return null
-	var keys := (old as Dictionary).keys()
-	var values := (old as Dictionary).values()
-	_change(values, keys, true)
-	return _object(keys, values)
+	var keys: Array = old.keys() if has_keys else []
+	var values: Array = old.values() if has_keys else old.duplicate()
+	var place := _change(values, keys, has_keys, motion) if has_steps else 0
+	if place < motion.size():
+		_advance(values, motion, place, motion.size())
+	while not motion.is_empty() and motion[-1] == null:
+		motion.pop_back()
+	if not has_steps and motion.is_empty():
+		return old
+	if has_keys:
+		return _object(keys, values)
+	values.make_read_only()
+	return values
 
 
-func _change(values: Array, keys: Array, has_keys: bool) -> void:
+# Returns the place after the last step.
+func _change(values: Array, keys: Array, has_keys: bool, motion: Array) -> int:
 	var place := 0
 	var last_into := 0
 	var step := _next_step()
@@ -75,36 +115,70 @@ func _change(values: Array, keys: Array, has_keys: bool) -> void:
 		if operation == NUMBERS or operation == REMOVE or operation == AGAIN:
 			packed = _bytes[_step_at] if _has(_step_at + 1) else 0
 			_step_at += 1
+		if _codes and step >> 3:
+			_advance(values, motion, place, mini(place + (step >> 3), motion.size()))
 		place += step >> 3
 		var end := place if operation == ADD else place + (packed >> 3)
 		if is_broken or end > values.size() or operation > AGAIN:
 			is_broken = true
-			return
+			return motion.size()
+		if motion.size() < end:
+			motion.resize(end)
 		for _index: int in packed >> 3:
 			match operation:
 				NUMBERS:
-					values[place] = _number(packed & 7)
+					var number: Variant = _number(packed & 7)
+					motion[place] = [packed & 7, _change_of(values[place], number)]
+					values[place] = number
 				SET:
 					values[place] = _value()
-				INTO:
-					last_into = _step_at
-					values[place] = _patched(values[place])
-				AGAIN:
+					motion[place] = null
+				INTO, AGAIN:
 					var after := _step_at
+					last_into = after if operation == INTO else last_into
 					_step_at = last_into
-					values[place] = _patched(values[place])
-					_step_at = after
+					var inner: Array = motion[place] if motion[place] else []
+					values[place] = _patched(values[place], inner, true)
+					motion[place] = null if inner.is_empty() else inner
+					_step_at = after if operation == AGAIN else _step_at
 				ADD:
 					if has_keys:
 						keys.insert(place, _key())
 					values.insert(place, _value())
+					motion.insert(place, null)
 				REMOVE:
 					if has_keys:
 						keys.remove_at(place)
 					values.remove_at(place)
+					motion.remove_at(place)
 					place -= 1
 			place += 1
 		step = _next_step()
+	return place
+
+
+# Applies the codes of the children that the steps skip.
+func _advance(values: Array, motion: Array, start: int, end: int) -> void:
+	for place: int in range(start, mini(end, values.size())):
+		if motion[place] == null:
+			continue
+		var moving: Array = motion[place]
+		var old: Variant = values[place]
+		if not (old is float or old is int):
+			values[place] = _patched(old, moving, false)
+			motion[place] = null if moving.is_empty() else moving
+			continue
+		var number: Variant = _codes.next(old, moving[0], moving[1])
+		if number == null:
+			motion[place] = null
+		else:
+			var change: float = float(number) - old
+			moving[1] = change if is_finite(change) else 0.0
+			values[place] = number
+
+
+func _change_of(old: Variant, number: float) -> float:
+	return number - old if (old is float or old is int) and is_finite(number - old) else 0.0
 
 
 func _next_step() -> int:

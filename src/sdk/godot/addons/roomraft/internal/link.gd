@@ -5,6 +5,7 @@ extends RefCounted
 signal echoed(acknowledgement: Dictionary)
 
 const _Address := preload("address.gd")
+const _Compact := preload("compact.gd")
 const _Context := preload("context.gd")
 const _Countdown := preload("countdown.gd")
 const _Heartbeat := preload("heartbeat.gd")
@@ -175,7 +176,7 @@ func _may_have_gaps(packets: Array) -> bool:
 
 
 func _handle(packet: Variant, on_message: Callable) -> void:
-	match _Json.parse(packet) if packet is String else [MESSAGE, BINARY, packet]:
+	match _Json.parse(packet) if packet is String else _as_packet(packet):
 		[HEARTBEAT, var number]:
 			_on_echo(number, {})
 		[HEARTBEAT, var number, var handled]:
@@ -185,6 +186,12 @@ func _handle(packet: Variant, on_message: Callable) -> void:
 		var parsed:
 			heartbeat.on_packet()
 			_dispatch(parsed, on_message)
+
+
+func _as_packet(bytes: PackedByteArray) -> Array:
+	if _Compact.is_tick(bytes):
+		return [MESSAGE, "$tick", _Compact.new(bytes).read_tick()]
+	return [MESSAGE, BINARY, bytes]
 
 
 func _on_echo(number: Variant, acknowledgement: Dictionary) -> void:

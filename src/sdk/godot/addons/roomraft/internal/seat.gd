@@ -28,6 +28,7 @@ const CAPABILITIES := {
 	"reservations": true,
 	"compactState": true,
 	"listShifts": true,
+	"motion": true,
 	"addresses": true,
 	"reasons": true,
 	"counts": true

@@ -21,6 +21,8 @@ var is_broken := false
 var _context: _Context
 # When the shown timers fire, by the clock that also counts while a device sleeps.
 var _deadlines := {}
+# What the last patch has changed in the shared state, and in the own one.
+var _motions := [[], []]
 var _is_pair_announced := false
 # The message with the shared state, while the player's own of the same moment is on its way.
 var _held: Variant
@@ -129,6 +131,6 @@ func _updated(old: Variant, message: Variant) -> Variant:
 	if message is Dictionary:
 		return _Patches.apply(old, message)
 	var reader := _Compact.new(message)
-	var value: Variant = reader.read(old)
+	var value: Variant = reader.read(old, _motions[int(_Compact.is_own(message))])
 	is_broken = is_broken or reader.is_broken
 	return old if is_broken else value
