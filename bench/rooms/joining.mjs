@@ -13,7 +13,7 @@ const { options, roomType = "world", heartbeats } = plan
 const require = createRequire(folder + "/")
 
 /** Tells a patch by its first bytes: `$rf` and the kind for roomraft, the code below three flags for Colyseus. */
-const isPatch = { roomraft: (data) => data[3] === 1, colyseus: (data) => (data[0] & 31) === 15 }[side]
+const isPatch = { roomraft: (data) => data[3] === 1 || data[3] === 5, colyseus: (data) => (data[0] & 31) === 15 }[side]
 
 /** Counts what comes, and drops the patches: decoding them would take more CPU than the servers use. */
 class Counting extends require("ws") {
@@ -36,7 +36,7 @@ async function joinRoomraft(server, roomId) {
   const socket = new Counting(`ws://${server.address}`)
   await once(socket, "open")
   const room = roomId ? { roomId } : { roomType, options, private: true, preferredServerId: server.id }
-  socket.send(JSON.stringify([0, 1, "JoinRoom", { ...room, compactState: true, counts: true }]))
+  socket.send(JSON.stringify([0, 1, "JoinRoom", { ...room, compactState: true, listShifts: true, motion: true, counts: true }]))
   const answer = await new Promise((resolve, reject) => {
     socket.on("close", (code) => reject(new Error(`closed with ${code}`)))
     socket.on("message", (data, isBinary) => {

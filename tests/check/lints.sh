@@ -24,7 +24,7 @@ check_types() { tsc --project "$1" --typeRoots "${NODE_PATH%%:*}/@types"; }
 quick_lint_eslint() {
   with npm eslint --config .config/eslint.config.cjs \
     src/sdk/js src/script tests/{sdk,scripts,cluster} examples/{tag,shooter,database,physics,typescript,ranked} \
-    bench/{features,godot_peer,overload,packet_loss,ranked,rooms,state} bench/support/addresses.mjs bench/traffic/bun_relay.mjs &&
+    bench/{bytes,features,godot_peer,overload,packet_loss,ranked,rooms,state} bench/support/addresses.mjs bench/traffic/bun_relay.mjs &&
     with npm lint_page_script examples/coins.html
 }
 lint_page_script() {

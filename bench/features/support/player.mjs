@@ -41,7 +41,7 @@ export class Player {
 
   /** Joins with the forms of state that the clients ask for. @param {object} input */
   join(input) {
-    return this.call("JoinRoom", { compactState: true, listShifts: true, ...input })
+    return this.call("JoinRoom", { compactState: true, listShifts: true, motion: true, ...input })
   }
 
   leave() {
