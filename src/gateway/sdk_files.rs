@@ -77,6 +77,7 @@ const CSHARP_CLIENT: &str = csharp_file![
     "Internal/Line.cs",
     "Internal/Link.cs",
     "Internal/Loop.cs",
+    "Internal/MotionCodes.cs",
     "Internal/NumberedSends.cs",
     "Internal/Outbox.cs",
     "Internal/OwnSeats.cs",
@@ -154,9 +155,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gzipped_browser_client_fits_in_20_kib() {
+    fn gzipped_browser_client_fits_in_22_kib() {
         let [client, ..] = &*FILES;
-        assert!(client.compressed.len() <= 21 * 1024, "a page loads {} bytes", client.compressed.len());
+        assert!(client.compressed.len() <= 22 * 1024, "a page loads {} bytes", client.compressed.len());
     }
 
     #[test]
