@@ -89,8 +89,8 @@ func _patched(old: Variant, motion: Array, has_steps: bool) -> Variant:
 	if not (has_keys or old is Array):
 		is_broken = true
 		return null
-	var keys: Array = old.keys() if has_keys else []
-	var values: Array = old.values() if has_keys else old.duplicate()
+	var keys: Array = (old as Dictionary).keys() if has_keys else []
+	var values: Array = (old as Dictionary).values() if has_keys else (old as Array).duplicate()
 	var place := _change(values, keys, has_keys, motion) if has_steps else 0
 	if place < motion.size():
 		_advance(values, motion, place, motion.size())
@@ -139,7 +139,7 @@ func _change(values: Array, keys: Array, has_keys: bool, motion: Array) -> int:
 					_step_at = last_into
 					var inner: Array = motion[place] if motion[place] else []
 					values[place] = _patched(values[place], inner, true)
-					motion[place] = null if inner.is_empty() else inner
+					motion[place] = _unless_empty(inner)
 					_step_at = after if operation == AGAIN else _step_at
 				ADD:
 					if has_keys:
@@ -166,7 +166,7 @@ func _advance(values: Array, motion: Array, start: int, end: int) -> void:
 		var old: Variant = values[place]
 		if not (old is float or old is int):
 			values[place] = _patched(old, moving, false)
-			motion[place] = null if moving.is_empty() else moving
+			motion[place] = _unless_empty(moving)
 			continue
 		var number: Variant = _codes.next(old, moving[0], moving[1])
 		if number == null:
@@ -175,6 +175,12 @@ func _advance(values: Array, motion: Array, start: int, end: int) -> void:
 			var change: float = float(number) - old
 			moving[1] = change if is_finite(change) else 0.0
 			values[place] = number
+
+
+func _unless_empty(motion: Array) -> Variant:
+	if motion.is_empty():
+		return null
+	return motion
 
 
 func _change_of(old: Variant, number: float) -> float:
