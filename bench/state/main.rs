@@ -24,7 +24,7 @@ use std::{
 use bench_support::figures::{Figure, median};
 use roomraft::{
     game::{hundredths, tenths},
-    internals::{Motion, Tape},
+    internals::Tape,
 };
 use serde::Serialize;
 
@@ -114,13 +114,12 @@ fn things<T>(make: impl Fn(f32) -> T) -> BTreeMap<String, T> {
 fn patches<S: Serialize>(state: &mut S, change: impl Fn(&mut S)) -> Cost {
     let (mut last, mut next) = (Tape::default(), Tape::default());
     last.write(state).expect("it is JSON");
-    let (mut bytes, mut times, mut motion) = (Vec::new(), Vec::new(), Motion::default());
+    let (mut bytes, mut times) = (Vec::new(), Vec::new());
     for _ in 0..PATCHES {
         let began = Instant::now();
         change(state);
         next.write(state).expect("it is JSON");
-        let (patch, _) =
-            next.compact_changes_with_motion(&last, false, &mut motion, false).expect("something has changed");
+        let patch = next.compact_changes(&last, false).expect("something has changed");
         times.push(began.elapsed().as_secs_f64() * 1e6);
         bytes.push(f64::from(u32::try_from(patch.len()).expect("a small patch")));
         std::mem::swap(&mut last, &mut next);
