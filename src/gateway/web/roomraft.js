@@ -68,8 +68,8 @@ let t=this.#bit,i=this.#bit+=e,r=this.#bytes[t>>3]>>(t&7);for(let a=(t|7)+1;a<i;
 i;){let s=[];for(;a<i&&s.length<4096;){let $=e[a++],n=$<128?0:$<224?1:$<240?2:3,o=n?$&63>>n:$;for(;n--;)o=o<<6|e[a++]&63;s.push(o)}r+=String.fromCodePoint(...s)}return r}function utf8Length(e){let t=0;
 for(let i=0;i<e.length;i++){let r=e.charCodeAt(i),a=r>=55296&&r<57344;t+=r<128?1:r<2048||a?2:3}return t}var TYPE={patch:1,own:2,motion:4,tick:8},STEP={descend:2,numbers:3,remove:4,insert:5,repeat:6},KEYS=new WeakMap,
 MOTIONS=new WeakMap,SMALL_KEYS_MAX=128,Reader=class{#names=[];#at=4;#codes;#bytes;#view;#options;constructor(e,t={}){this.#options=t,this.#bytes=
-new Uint8Array(e),this.#view=new DataView(e),this.isState=String.fromCharCode(...this.#bytes.subarray(0,3))==="$rf",this.isOwn=(this.#bytes[3]&TYPE.own)>0}tick(){if(!this.isState||
-this.#bytes[3]!==TYPE.tick)return;let e=[];for(;this.#at<this.#bytes.length;)e.push(this.#number(0,!1));return e}read(e){let t=this.#read(e);if(this.#at>
+new Uint8Array(e),this.#view=new DataView(e),this.isState=String.fromCharCode(...this.#bytes.subarray(0,3))==="$rf",this.isOwn=(this.#bytes[3]&TYPE.own)>0}static tick(e){let t=new Uint8Array(
+e)[3]===TYPE.tick?new this(e):void 0;if(!t?.isState)return;let i=[];for(;t.#at<t.#bytes.length;)i.push(t.#number(0,!1));return i}read(e){let t=this.#read(e);if(this.#at>
 this.#bytes.length)throw new RangeError("a state is cut short");return t}#read(e){if(!(this.#bytes[3]&TYPE.patch))return e=this.#value(),{value:e,changes:e};if(this.#bytes[3]&
 TYPE.motion){let a=this.#number(0);this.#codes=new Codes(this.#bytes,this.#skip(),a)}let t;(!this.#codes||this.#at<this.#bytes.length)&&(t=new this.
 constructor(this.#view.buffer),t.#at=this.#skip());let i=this.#codes&&MOTIONS.get(e)||[],r={value:e,changes:e};return r.changes=this.#change(r,"value",i,t),MOTIONS.
@@ -118,7 +118,7 @@ this.#lap=stopwatch(),this.#ticker=setInterval(()=>this.#tick(),1e3)}#tick(){let
  s`))}#sendHeartbeat(e){let t=this.heartbeat.onSent(preciseNow(),this.#sentCount,totalLength(this.unconfirmed),e);this.#socket.send(`[${PACKET.heartbeat},${t}]`)}};function totalLength(e){
 return e.reduce((t,{length:i})=>t+i,0)}function openSocket(e,t){try{return new e(t)}catch(i){let{name:r,message:a}=i,s=r==="SecurityError"&&t.startsWith("ws:")?" (an https: page needs wss:)":"",$=`can\
 not connect to ${t}${s}: ${a}`;throw new BlockedAddressError("INVALID_REQUEST",$.split(t).join(withoutQuery(t)))}}function giveUpSeat(e){return e.request("LeaveRoom",{cancels:!0},LEAVE_TIMEOUT_MS).catch(
-()=>{})}function asPacket(e){let t=new Reader(e).tick();return[PACKET.message,t?"$tick":BINARY,t??e]}var Moments=class{#isPairAnnounced=!1;#held;observe(e){e==="$both"&&(this.#isPairAnnounced=
+()=>{})}function asPacket(e){let t=Reader.tick(e);return[PACKET.message,t?"$tick":BINARY,t??e]}var Moments=class{#isPairAnnounced=!1;#held;observe(e){e==="$both"&&(this.#isPairAnnounced=
 !0),e==="$restored"&&this.reset()}reset(){this.#isPairAnnounced=!1,this.#held=void 0}receive(e,t){let i=this.#held?[this.#held]:[],r=this.#isPairAnnounced&&!e;this.
 reset(),r?this.#held=t:i.push(t);for(let a of i.map(s=>s()))a()}};async function probeOtherServer(e,t){let i=e.addresses.ordered().find(a=>a!==t)??t;e.addresses.onFailed(i);let r;try{return r=
 new Link(e,i),await r.opened,(await r.request("CheckServer",{})).ready?i:void 0}catch{return}finally{r?.close()}}var NumberedSends=class{#lastNumber=0;#kept=[];get lastNumber(){return this.

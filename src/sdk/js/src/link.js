@@ -255,6 +255,6 @@ export function giveUpSeat(link) {
 
 /** @param {ArrayBuffer} buffer */
 function asPacket(buffer) {
-  const tick = new Reader(buffer).tick()
+  const tick = Reader.tick(buffer)
   return [PACKET.message, tick ? "$tick" : BINARY, tick ?? buffer]
 }

@@ -44,11 +44,12 @@ export class Reader {
     this.isOwn = (this.#bytes[3] & TYPE.own) > 0
   }
 
-  /** Returns the numbers of a binary `$tick`, and nothing for any other message. */
-  tick() {
-    if (!this.isState || this.#bytes[3] !== TYPE.tick) return
+  /** Returns the numbers of a binary `$tick`, and nothing for any other message. @param {ArrayBuffer} buffer */
+  static tick(buffer) {
+    const reader = new Uint8Array(buffer)[3] === TYPE.tick ? new this(buffer) : undefined
+    if (!reader?.isState) return
     const numbers = []
-    while (this.#at < this.#bytes.length) numbers.push(this.#number(0, false))
+    while (reader.#at < reader.#bytes.length) numbers.push(reader.#number(0, false))
     return numbers
   }
 
