@@ -178,9 +178,8 @@ func test_a_room_without_steps_is_named_once_and_still_shown() -> void:
 
 
 func test_a_misspelt_option_is_named() -> void:
-	_network.servers.a = {
-		"rules": [{"on": {}, "send": [[1, "<id>", {"rooms": [], "unknownFields": ["hasSpcae"]}]]}]
-	}
+	var answer := {"rooms": [], "unknownFields": ["hasSpcae", "motion", "returns"]}
+	_network.servers.a = {"rules": [{"on": {}, "send": [[1, "<id>", answer]]}]}
 	started(_client.list_rooms.bind({"has_spcae": true}))
 	_network.settle()
 	expect(_network.warnings, ['the server does not know the option "has_spcae"'])

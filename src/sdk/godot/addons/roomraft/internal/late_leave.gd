@@ -15,7 +15,7 @@ var _farewell: _Farewell
 func _init(context: _Context, token: String) -> void:
 	_context = context
 	_token = token
-	var input := {"sessionToken": token}.merged(_Seat.CAPABILITIES)
+	var input := {"sessionToken": token}.merged(_Search.CAPABILITIES)
 	_search = _Search.new(context, "ReconnectRoom", input, _Seat.RECONNECT_TIMEOUT_MS)
 	context.left_tokens.append(token)
 

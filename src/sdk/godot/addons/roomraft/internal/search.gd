@@ -9,6 +9,17 @@ const _Countdown := preload("countdown.gd")
 const _Link := preload("link.gd")
 const _Task := preload("task.gd")
 
+const CAPABILITIES := {
+	"reservations": true,
+	"compactState": true,
+	"listShifts": true,
+	"motion": true,
+	"addresses": true,
+	"reasons": true,
+	"counts": true
+}
+# What else the client adds to a call. An older server does not know all of both.
+const OWN_FIELDS := ["returns", "attempt", "left"]
 const REDIRECTS_MAX := 8
 # How long a call waits for the earlier leaves.
 const LEAVES_WAIT_MS := 3_000.0
@@ -328,8 +339,7 @@ func _is_refusal(cause: RoomraftError) -> bool:
 
 func _warn_of_typos(response: Dictionary) -> void:
 	for field: String in response.get("unknownFields", []):
-		# The client itself has added these, which the last release does not know.
-		if field not in ["returns", "attempt", "left"]:
+		if field not in OWN_FIELDS and field not in CAPABILITIES:
 			_context.platform.warn(
 				'the server does not know the option "%s"' % field.to_snake_case()
 			)

@@ -24,15 +24,6 @@ const _Task := preload("task.gd")
 const _Timeline := preload("steps/timeline.gd")
 const _Views := preload("views.gd")
 
-const CAPABILITIES := {
-	"reservations": true,
-	"compactState": true,
-	"listShifts": true,
-	"motion": true,
-	"addresses": true,
-	"reasons": true,
-	"counts": true
-}
 const RECONNECT_TIMEOUT_MS := 60_000.0
 const SHORT_LIVED_MS := 2_000.0
 # What a queue says when it ends a match whose players have not come.
@@ -86,7 +77,7 @@ func _init(context: _Context, call_name := "", input := {}) -> void:
 	_requests = _Requests.new(context)
 	if input.get("playerData") != null:
 		_remembered.playerData = input.playerData
-	_search = _Search.new(context, call_name, input.merged(CAPABILITIES), context.timeout_ms)
+	_search = _Search.new(context, call_name, input.merged(_Search.CAPABILITIES), context.timeout_ms)
 	if "roomType" in input and "roomKey" not in input:
 		call_key = str([input.roomType, input.get("private", false), input.get("metadata")])
 		_search.call_key = call_key
@@ -313,7 +304,7 @@ func _reconnect(cause: RoomraftError, target := "") -> void:
 	var input := resuming if token else {"roomId": room_id, "watch": true}
 	if "playerData" in _remembered:
 		input["playerData"] = _remembered.playerData
-	_search = _Search.new(_context, call_name, input.merged(CAPABILITIES), RECONNECT_TIMEOUT_MS)
+	_search = _Search.new(_context, call_name, input.merged(_Search.CAPABILITIES), RECONNECT_TIMEOUT_MS)
 	_search.failed_before = _relayed_past
 	_search.urls = _urls_after_loss(target)
 	if link.heartbeat.is_silent:
