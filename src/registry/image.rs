@@ -180,36 +180,46 @@ impl Registry {
     /// [`ImageError`] if the records are malformed, incomplete or inconsistent. Nothing is restored in that case.
     pub fn restore(records: impl IntoIterator<Item = Record>) -> Result<Self, ImageError> {
         let mut registry = Self::default();
-        let mut effects = Effects::new(0, 0, usize::MAX);
-        let mut header = None;
+        let effects = || Effects::new(0, 0, usize::MAX);
+        let mut has_header = false;
         let mut rooms = Vec::new();
         let mut seats = Vec::new();
         for record in records.into_iter().map(migration::in_newest_layout) {
             match record.kind {
                 RecordKind::Header if !record.key.is_empty() => registry.restore_private(&record)?,
-                RecordKind::Header if header.is_some() => return Err(ImageError::Twice(RecordKind::Header)),
-                RecordKind::Header => header = Some(decode_as(HEADER, &record)?),
-                RecordKind::Server => registry.restore_server(&mut effects, &record)?,
+                RecordKind::Header if has_header => return Err(ImageError::Twice(RecordKind::Header)),
+                RecordKind::Header => {
+                    registry.restore_header(decode_as(HEADER, &record)?);
+                    has_header = true;
+                }
+                RecordKind::Server => registry.restore_server(&mut effects(), &record)?,
+                // A room that comes before its server is tried again.
+                RecordKind::Room if registry.restore_room(&mut effects(), &record).is_ok() => {}
                 RecordKind::Room => rooms.push(record),
                 RecordKind::Seat => seats.push(record),
-                RecordKind::Lock => registry.restore_lock(&mut effects, &record)?,
+                RecordKind::Lock => registry.restore_lock(&mut effects(), &record)?,
                 RecordKind::Proposer => registry.restore_proposer(&record)?,
             }
         }
-        let header: HeaderImage = header.ok_or(ImageError::HeaderMissing)?;
-        registry.wall_lead_ms = header.wall_lead_ms;
-        registry.sleeping_types = header.sleeping_types;
-        registry.quota = header.quota;
-        registry.backlog.end_service = header.end_service;
-        rooms.iter().try_for_each(|record| registry.restore_room(&mut effects, record))?;
-        seats.iter().try_for_each(|record| registry.restore_seat(&mut effects, record))?;
-        registry.now_ms = header.now_ms;
-        registry.last_index = header.last_index;
-        registry.format = header.format;
-        registry.lease_max_ms = header.lease_max_ms;
+        if !has_header {
+            return Err(ImageError::HeaderMissing);
+        }
+        rooms.iter().try_for_each(|record| registry.restore_room(&mut effects(), record))?;
+        seats.iter().try_for_each(|record| registry.restore_seat(&mut effects(), record))?;
         let leaving = registry.servers.values().filter(|server| server.leaving.is_some());
         registry.leaving = leaving.map(|server| server.registration.server_id.clone()).collect();
         Ok(registry)
+    }
+
+    fn restore_header(&mut self, header: HeaderImage) {
+        self.now_ms = header.now_ms;
+        self.last_index = header.last_index;
+        self.format = header.format;
+        self.lease_max_ms = header.lease_max_ms;
+        self.sleeping_types = header.sleeping_types;
+        self.quota = header.quota;
+        self.backlog.end_service = header.end_service;
+        self.wall_lead_ms = header.wall_lead_ms;
     }
 
     fn restore_server(&mut self, effects: &mut Effects, record: &Record) -> Result<(), ImageError> {

@@ -27,7 +27,9 @@ pub struct Record {
     /// The type of the record.
     pub kind: RecordKind,
     /// The key, unique among records of this kind.
+    #[serde(with = "serde_bytes")]
     pub key: Vec<u8>,
     /// The encoded value.
+    #[serde(with = "serde_bytes")]
     pub value: Vec<u8>,
 }

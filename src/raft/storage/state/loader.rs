@@ -1,15 +1,25 @@
 //! Builds a state from the items of a Raft snapshot or of sled.
 
-use std::{collections::BTreeMap, fs::File, io, path::Path, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io,
+    panic::resume_unwind,
+    path::Path,
+    sync::{Arc, mpsc},
+    thread,
+};
 
 use super::view::{AppliedState, StateView};
 use crate::{
     model::RoomId,
     raft::storage::{
+        closed_database::Database,
+        data_dir::DataDir,
         packs::{Packs, SavedRoom, SavedRooms},
         snapshots::format::{Location, SnapshotItem, invalid, read_items},
     },
-    registry::{Record, Registry},
+    registry::{ImageError, Record, Registry},
 };
 
 /// Collects items. Room snapshots are written to the packs at once. The methods block on I/O.
@@ -43,8 +53,35 @@ impl Loader {
         loader.finish(meta.into())
     }
 
+    /// Loads a copy of a verified database, and also returns the copy. A second thread reads it, which takes about as
+    /// long as building the registry.
+    pub(in crate::raft::storage) fn load_database(
+        mut self,
+        database: &Database,
+        dir: &DataDir,
+        applied: AppliedState,
+    ) -> io::Result<(StateView, Database)> {
+        let (sender, records) = mpsc::channel();
+        let (copy, registry) = thread::scope(|scope| {
+            let loader = &mut self;
+            let reading = thread::Builder::new().spawn_scoped(scope, move || {
+                database.read(dir, &mut |item| match item {
+                    SnapshotItem::Record(record) => {
+                        // The receiver has its own error.
+                        let _ = sender.send(record);
+                        Ok(())
+                    }
+                    item => loader.take(item),
+                })
+            })?;
+            let registry = Registry::restore(records);
+            io::Result::Ok((reading.join().unwrap_or_else(|panic| resume_unwind(panic))?, registry))
+        })?;
+        Ok((self.with_rooms(registry, applied)?, copy))
+    }
+
     /// Adds an item from this node's own disk.
-    pub(in crate::raft::storage) fn take(&mut self, item: SnapshotItem) -> io::Result<()> {
+    fn take(&mut self, item: SnapshotItem) -> io::Result<()> {
         match item {
             SnapshotItem::RoomLocation { index, location } => _ = self.locations.insert(index, location),
             SnapshotItem::MissingRoom(room_id) => self.missing.push(room_id),
@@ -71,7 +108,12 @@ impl Loader {
 
     /// Fails if the records are inconsistent, or a room's snapshot is missing.
     pub(in crate::raft) fn finish(mut self, applied: AppliedState) -> io::Result<StateView> {
-        let mut registry = Registry::restore(self.records).map_err(|error| invalid(&error.to_string()))?;
+        let registry = Registry::restore(std::mem::take(&mut self.records));
+        self.with_rooms(registry, applied)
+    }
+
+    fn with_rooms(mut self, registry: Result<Registry, ImageError>, applied: AppliedState) -> io::Result<StateView> {
+        let mut registry = registry.map_err(|error| invalid(&error.to_string()))?;
         for room_id in &self.missing {
             registry.forget_room(room_id);
         }
