@@ -5,10 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::{
-    sync::watch,
-    time::{sleep, timeout},
-};
+use tokio::{sync::watch, time::timeout};
 use tracing::{error, info};
 
 use super::proposer::Proposer;
@@ -45,7 +42,7 @@ impl DiskWatch {
         let mut flush = None;
         let mut checks = 0_u32;
         loop {
-            sleep(CHECK_EVERY).await;
+            self.node.timing().next_check(CHECK_EVERY).await;
             let earlier = std::mem::replace(&mut flush, self.node.running_flush());
             if flush.is_none() || flush != earlier {
                 checks = 0;

@@ -130,20 +130,20 @@ impl Leases {
         loop {
             self.leader.observe_time();
             let term = self.leader.term();
-            let pause = match term {
+            let (period, until_due) = match term {
                 None => {
                     self.watch.lock().step_down();
-                    IDLE_CHECK_EVERY
+                    (IDLE_CHECK_EVERY, None)
                 }
                 Some(term) => {
                     let due = self.check(term);
                     if due.is_empty() {
-                        self.pause(term)
+                        (CHECK_EVERY, self.until_due(term))
                     } else {
                         if proposed.is_empty() {
                             proposed.spawn(boxed(propose(Arc::clone(&self.leader), due)));
                         }
-                        CHECK_EVERY
+                        (CHECK_EVERY, None)
                     }
                 }
             };
@@ -151,7 +151,8 @@ impl Leases {
                 Some(_) = proposed.join_next() => {}
                 () = self.reported.notified() => {}
                 () = self.leader.wait_for_term(), if term.is_none() => {}
-                () = sleep(pause) => {}
+                () = self.timing.next_check(period) => {}
+                () = sleep(until_due.unwrap_or(period)), if until_due.is_some() => {}
             }
         }
     }
@@ -179,14 +180,14 @@ impl Leases {
         expired.chain(limited).chain(tick.then_some(Operation::Tick)).collect()
     }
 
-    /// Time to sleep before the next check.
-    fn pause(&self, term: u64) -> Duration {
+    /// The time until a lease or a deadline ends, if the next check may be too late for it.
+    fn until_due(&self, term: u64) -> Option<Duration> {
         let now_ms = self.leader.now_ms(term);
         let deadline = self.registry.read(Registry::next_deadline);
         let deadline = deadline.map(|deadline| Duration::from_millis(deadline.saturating_sub(now_ms)));
         let lease = self.watch.lock().next_end().map(|end| end.saturating_sub(self.clock.boot()));
-        let soonest = deadline.into_iter().chain(lease).min().unwrap_or(CHECK_EVERY);
-        soonest.clamp(PAUSE_MIN, CHECK_EVERY)
+        let soonest = deadline.into_iter().chain(lease).min().filter(|soonest| *soonest < CHECK_EVERY);
+        soonest.map(|soonest| soonest.max(PAUSE_MIN))
     }
 }
 

@@ -17,7 +17,7 @@ use openraft::{
     vote::leader_id_adv::LeaderId,
 };
 use rand::RngExt;
-use tokio::time::timeout;
+use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 use super::voter::{VoteState, Voter};
@@ -60,10 +60,15 @@ impl Elections {
         let mut failed = 0;
         let mut jitter = rand::rng().random();
         let mut tried = Instant::now();
-        let mut pause = Duration::ZERO;
+        let mut pause = Some(Duration::ZERO);
         loop {
             let must_stand = self.voter.must_stand.notified();
-            let must_stand = timeout(std::mem::replace(&mut pause, CHECK_EVERY), must_stand).await.is_ok();
+            let due = pause.take().map_or_else(|| self.timing.next_check(CHECK_EVERY), sleep);
+            let must_stand = tokio::select! {
+                biased;
+                () = must_stand => true,
+                () = due => false,
+            };
             let flush = self.log.flush_time();
             let timeouts = self.timing.current();
             let slow = is_slow(flush, &timeouts.raft);
@@ -91,8 +96,9 @@ impl Elections {
             } else {
                 election_timeout(had_leader, &timeouts.raft, jitter)
             };
-            pause = timeout.saturating_sub(asked.saturating_duration_since(heard)).min(CHECK_EVERY);
-            if pause.is_zero() {
+            let left = timeout.saturating_sub(asked.saturating_duration_since(heard));
+            pause = Some(left.min(CHECK_EVERY));
+            if left.is_zero() {
                 let asks_openraft = self.campaign(&state, &voters, &timeouts, flush).await;
                 debug!(failed, asks_openraft, ?state, "tried to be elected");
                 tried = if slow { Instant::now() } else { asked };

@@ -253,8 +253,8 @@ impl Running {
     }
 
     fn snapshot_trigger(&self, config: &RaftConfig) -> SnapshotTrigger {
-        let Parts { raft, links, registry, log, .. } = self.parts.clone();
-        SnapshotTrigger { raft, links, registry, log, log_bytes: config.snapshots.log_bytes }
+        let Parts { raft, links, registry, log, timing, .. } = self.parts.clone();
+        SnapshotTrigger { raft, links, registry, log, timing, log_bytes: config.snapshots.log_bytes }
     }
 
     fn repair(&self) -> Repair {

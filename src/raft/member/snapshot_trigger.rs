@@ -18,6 +18,7 @@ use crate::{
     raft::{
         peers::links::Links,
         storage::{RaftHandle, log::LogStore, state::shared_registry::SharedRegistry},
+        timing::Timing,
         types::LogId,
     },
     registry::Registry,
@@ -34,6 +35,7 @@ pub(super) struct SnapshotTrigger {
     pub(super) registry: SharedRegistry,
     pub(super) log: LogStore,
     pub(super) links: Links,
+    pub(super) timing: Timing,
     pub(super) log_bytes: u64,
 }
 
@@ -65,7 +67,7 @@ impl SnapshotTrigger {
                 && !have_records_shrunk(records_then, records)
                 && !self.is_due(written - covered, made_at.elapsed())
             {
-                sleep(CHECK_EVERY).await;
+                self.timing.next_check(CHECK_EVERY).await;
                 continue;
             }
             let began = Instant::now();
@@ -99,7 +101,7 @@ impl SnapshotTrigger {
         let mut marks = PurgeMarks::new(self.log.file_ends(), Instant::now());
         let mut asked = None;
         loop {
-            sleep(CHECK_EVERY).await;
+            self.timing.next_check(CHECK_EVERY).await;
             let sizes = self.sizes();
             let Progress { last, snapshot, purged, slowest } = self.progress();
             marks.note(last, self.log.bytes_written(), Instant::now());

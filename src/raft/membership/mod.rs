@@ -95,12 +95,10 @@ impl Membership {
         let own = *self.raft.node_id();
         let mut news = self.raft.server_metrics();
         let mut swaps = Swaps::new(own, self.settings.replace_after.max(DEAD_AFTER), Instant::now());
-        let mut checks = tokio::time::interval(CHECK_EVERY);
-        checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut missing = MissingVoters::default();
         loop {
             tokio::select! {
-                _ = checks.tick() => {}
+                () = leadership.timing.next_check(CHECK_EVERY) => {}
                 // A node that has just joined may get a vote before its next check.
                 Ok(()) = news.changed(), if !self.raft.is_leader() => {}
             }

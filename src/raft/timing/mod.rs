@@ -9,20 +9,24 @@ mod timeouts;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use tokio::time::{Instant, Sleep, sleep_until};
 use tracing::{info, warn};
 
-pub(crate) use self::timeouts::FixedTimeouts;
-pub(in crate::raft) use self::timeouts::{LOCAL_MAX, Timeouts};
 use self::{
     latencies::Latencies,
     timeouts::{Distance, Settings},
 };
 use super::{config::RaftConfig, types::NodeNumber};
+use crate::util::phase::next_in_phase;
+
+pub(crate) use self::timeouts::FixedTimeouts;
+pub(in crate::raft) use self::timeouts::{LOCAL_MAX, Timeouts};
 
 /// A node's measured latencies and the timeouts that follow from them. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct Timing {
     state: Arc<Mutex<State>>,
+    began: Instant,
 }
 
 #[derive(Debug)]
@@ -36,7 +40,13 @@ impl Timing {
     pub(in crate::raft) fn new(config: &RaftConfig, fixed: FixedTimeouts) -> Self {
         let settings = Settings::new(config.timing, config.lease, fixed);
         let state = State { settings, latencies: Latencies::default(), distance: Distance::default() };
-        Self { state: Arc::new(Mutex::new(state)) }
+        Self { state: Arc::new(Mutex::new(state)), began: Instant::now() }
+    }
+
+    /// Waits for the next periodic check, for at most `period`. Checks whose periods are multiples of each other share
+    /// their wake-ups, which are most of what a node costs at rest.
+    pub(in crate::raft) fn next_check(&self, period: Duration) -> Sleep {
+        sleep_until(next_in_phase(self.began, period, Duration::ZERO, Instant::now()))
     }
 
     /// Returns the timeouts in effect.
