@@ -294,8 +294,16 @@ fn place(value: f64, kind: u8) -> i64 {
     match kind {
         SINGLE => (value as f32).to_bits().cast_signed().into(),
         DOUBLE => value.to_bits().cast_signed(),
-        kind => (value * units_per_one(kind) + 0.5).floor() as i64,
+        kind => floor(value * units_per_one(kind) + 0.5),
     }
+}
+
+/// `f64::floor` is a call of a function on most x86 targets.
+#[inline]
+#[expect(clippy::cast_possible_truncation, clippy::cast_precision_loss, reason = "larger doubles are whole")]
+fn floor(value: f64) -> i64 {
+    let whole = value as i64;
+    whole.saturating_sub((whole as f64 > value).into())
 }
 
 #[inline]
