@@ -32,9 +32,11 @@ use async_trait::async_trait;
 pub use backend::internal::Extras;
 pub(crate) use backend::internal::{BackendParts, ClaimDetails, InternalRegistry};
 pub(crate) use backend::node::{BackendMember, BackendNode, ClockRequest};
-pub(crate) use backend::remote::{CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList};
+pub(crate) use backend::remote::{
+    CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, PlacementList, RemoteRegistry, ServerList,
+};
 pub(crate) use backend::sharded::ShardedRegistry;
-pub(crate) use backend::{Backend, Creator};
+pub(crate) use backend::{Backend, Creator, Overview};
 pub use carry_over::{CarriedOver, carry_over};
 pub(crate) use carry_over::{Fate, Inventory, ROOMS_IN_FLIGHT, Transfer};
 pub(crate) use death_report::{DeathReport, REPORT_LIFETIME, WITNESSED, WITNESSES, witnessed_end};

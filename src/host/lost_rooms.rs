@@ -54,7 +54,6 @@ pub(crate) struct LostRooms {
     last_states: parking_lot::Mutex<BTreeMap<RoomId, UnstoredRoom>>,
     /// Set while a drain has not reached the backend, so that its rooms may never get to their last saves.
     pub(crate) is_outage: AtomicBool,
-    pub(crate) had_folder_at_start: bool,
     folder: Option<Arc<Mutex<Folder>>>,
     /// The last count, if it has found a recent file.
     shown: parking_lot::Mutex<Option<HealthFinding>>,
@@ -66,7 +65,6 @@ impl LostRooms {
         Self {
             last_states: parking_lot::Mutex::default(),
             is_outage: AtomicBool::new(false),
-            had_folder_at_start: folder.as_ref().is_some_and(|folder| folder.path.exists()),
             folder: folder.map(|folder| Arc::new(Mutex::new(folder))),
             shown: parking_lot::Mutex::default(),
         }

@@ -75,8 +75,10 @@ impl Events {
                         match item {
                             EventItem::Event(event) => self.on_event(&event, &checks),
                             // All servers receive this at once after a Redis failover.
-                            EventItem::Lagged if self.local.adapter.is_remote() => self.hosting.compare_soon(),
-                            EventItem::Lagged => self.hosting.compare_now.notify_one(),
+                            EventItem::Lagged => {
+                                self.hosting.compare_soon();
+                                self.hosting.check_now.notify_one();
+                            }
                         }
                     }
                 }
@@ -173,9 +175,7 @@ impl Events {
             self.local.pause_until_confirmed();
         }
         // Look for the offline server's rooms. On Redis, selected servers receive a claim request instead.
-        if !self.local.adapter.is_remote() {
-            self.hosting.compare_now.notify_one();
-        }
+        self.hosting.check_now.notify_one();
     }
 
     fn on_message(&self, sender: &ServerId, message: PeerMessage) {

@@ -181,7 +181,7 @@ impl DistributedRoomManager {
             lease: Arc::new(LeaseDeadline::new(options.clock.clone())),
             seat_releases,
             registry_permits: RegistryPermits::new(options.snapshot_interval),
-            last_saves: LastSaves::new(adapter.is_remote().then(|| adapter.lease().length)),
+            last_saves: LastSaves::new(adapter.lease_behind_snapshots()),
             memory: Arc::default(),
             restore_queue: RestoreQueue::default(),
             script_types: ScriptTypes::default(),

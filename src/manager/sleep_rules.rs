@@ -17,8 +17,6 @@ use crate::{
 
 /// Interval for retries, and for checking whether the registry needs further rules.
 const PERIOD: Duration = Duration::from_secs(1);
-/// Interval for repeating the declarations to Redis, which may lose them in a failover.
-const REPEAT: Duration = Duration::from_mins(1);
 
 /// Fails if a type sleeps, the backend would lose its rooms, and none has slept there before.
 pub(super) async fn refuse_unsafe_sleep(local: &LocalServer) -> AdapterResult<()> {
@@ -90,8 +88,7 @@ impl Declarer<'_> {
 
     async fn declare(&self, room_type: &RoomType, before: Option<Progress>) -> AdapterResult<Progress> {
         let Some(definition) = self.local.types.definition(room_type) else { return Ok(Progress::NotNeeded) };
-        let is_remote = self.local.adapter.is_remote();
-        let consistency = if is_remote && before.is_none() { Consistency::Linearizable } else { Consistency::Local };
+        let consistency = if before.is_none() { self.local.adapter.freshest_read() } else { Consistency::Local };
         let is_needed = definition.is_known_to_sleep() || matches!(before, Some(Progress::Declared(..)));
         if !is_needed && !self.local.adapter.needs_sleep_rule(room_type, consistency).await? {
             return Ok(Progress::NotNeeded);
@@ -99,7 +96,7 @@ impl Declarer<'_> {
         let rule = definition.sleep_rule();
         if let Some(Progress::Declared(declared, at)) = before
             && declared == rule
-            && (!is_remote || at.elapsed() < REPEAT)
+            && at.elapsed() < self.local.adapter.declarations_last()
         {
             return Ok(Progress::Declared(rule, at));
         }

@@ -92,11 +92,8 @@ impl DistributedRoomManager {
         local.spawn_until_stopped(clock_check.run());
         local.spawn_until_stopped(keep_declared(Arc::clone(local)));
         local.spawn_until_stopped(retry_old_failures(Arc::clone(local)));
-        // Other backends leave files only when the process stops.
-        if local.adapter.is_remote() || local.env.host.lost_rooms.had_folder_at_start {
-            let env = Arc::clone(&local.env);
-            local.spawn_until_stopped(async move { env.host.lost_rooms.keep_counting().await });
-        }
+        let env = Arc::clone(&local.env);
+        local.spawn_until_stopped(async move { env.host.lost_rooms.keep_counting().await });
         spawn(summarise_rooms(Arc::clone(local)));
         local.env.calls.caller.start(&local.env.host.health);
         // In a task, since no later call repeats it if this one is dropped.

@@ -72,11 +72,9 @@ impl Watcher {
     async fn run(&self) -> Option<()> {
         let began = Instant::now();
         let first = self.last_heartbeat().await?;
-        if self.local.adapter.is_remote() {
-            // Its next heartbeat may be seconds away, and players wait meanwhile.
-            let to = self.link.server.server_id.clone();
-            self.local.env.calls.peers.send_soon(Some(to.clone()), PeerMessage::Heartbeat { to });
-        }
+        // Its next heartbeat may be seconds away, and players wait meanwhile.
+        let to = self.link.server.server_id.clone();
+        self.local.env.calls.peers.send_soon(Some(to.clone()), PeerMessage::Heartbeat { to });
         let mut listed = None;
         loop {
             sleep(HEARTBEAT_CHECK).await;

@@ -18,8 +18,8 @@ use super::{
 use crate::{
     adapter::{
         AdapterError, AdapterResult, BackendNode, BackendParts, ClaimDetails, ClockRequest, Consistency, Creator,
-        DeathReport, EventFilter, EventStream, Freshness, InternalRegistry, RawSnapshot, RemoteRegistry, ServerList,
-        ShardedRegistry, SnapshotCodec,
+        DeathReport, EventFilter, EventStream, Freshness, InternalRegistry, PlacementList, RawSnapshot, RemoteRegistry,
+        ServerList, ShardedRegistry, SnapshotCodec,
     },
     clock::{Clock, ClockReading},
     health::{HealthProblem, ProblemKind},
@@ -104,6 +104,32 @@ impl RemoteRegistry for Core {
 
     fn comparison_interval(&self) -> Duration {
         self.census().comparison_interval()
+    }
+
+    /// Listing costs Redis about 10 µs a room.
+    fn list_pause_per_room(&self) -> Duration {
+        Duration::from_millis(15)
+    }
+
+    /// A failover may lose them.
+    fn declarations_last(&self) -> Duration {
+        Duration::from_mins(1)
+    }
+
+    fn freshest_read(&self) -> Consistency {
+        Consistency::Linearizable
+    }
+
+    fn lease_behind_snapshots(&self) -> Option<Duration> {
+        Some(self.options.server_ttl)
+    }
+
+    fn placement_lists(&self) -> &'static [PlacementList] {
+        &[PlacementList::Own, PlacementList::All(Freshness::Cached), PlacementList::All(Freshness::Current)]
+    }
+
+    fn awaited(&self) -> &'static str {
+        "Redis"
     }
 
     fn failed_requests(&self) -> u64 {

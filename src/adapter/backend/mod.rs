@@ -32,8 +32,14 @@ pub(crate) mod node;
 pub(super) mod remote;
 pub(super) mod sharded;
 
-use std::{any::Any, collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    any::Any,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
+use futures_util::future::try_join;
 use tokio::time::timeout;
 
 use self::{
@@ -42,15 +48,15 @@ use self::{
     remote::{Freshness, RemoteRegistry},
     sharded::ShardedRegistry,
 };
-use super::{AdapterResult, Consistency, DistributedAdapter, RawSnapshot, Recipient};
+use super::{AdapterResult, Consistency, DistributedAdapter, RawSnapshot, Recipient, Totals};
 use crate::{
     clock::Clock,
     model::{
         NewRoom, PlayerId, RoomId, RoomQuery, RoomRegistration, RoomState, RoomType, SavedLogins, Seat, SeatId,
-        SeatState, ServerEpoch, ServerId,
+        SeatState, ServerEpoch, ServerId, ServerRegistration,
     },
-    registry::Format,
-    util::gather::Gather,
+    registry::{BacklogSummary, Format, KeyEntry, RoomSurvey, StoredCall},
+    util::{gather::Gather, task::try_join_all},
 };
 
 /// Any adapter, with this crate's private methods.
@@ -63,6 +69,15 @@ pub(crate) enum Creator {
     Join,
     /// The game's own code.
     Game,
+}
+
+/// What the registry tells of rooms and calls in trouble.
+#[derive(Default)]
+pub(crate) struct Overview {
+    pub(crate) surveys: Vec<RoomSurvey>,
+    pub(crate) backlogs: BTreeMap<RoomId, BacklogSummary>,
+    /// Empty if there are surveys, which say more.
+    pub(crate) totals: Totals,
 }
 
 /// The groups of calls.
@@ -163,6 +178,17 @@ impl Backend {
         }
     }
 
+    /// Waits until local reads show all earlier writes.
+    pub(crate) async fn catch_up(&self) -> AdapterResult<()> {
+        if self.is_remote() { Ok(()) } else { self.servers(Consistency::Linearizable).await.map(drop) }
+    }
+
+    /// Reads the registration that may have replaced a server's own. A remote registry takes a second process with the
+    /// same node id for a restart.
+    pub(crate) async fn rival_of(&self, server_id: &ServerId) -> Option<ServerRegistration> {
+        if self.is_remote() { self.server(server_id).await.ok()? } else { None }
+    }
+
     /// Whether any server that is online runs rooms of this type.
     pub(crate) async fn is_served(&self, room_type: &RoomType, freshness: Freshness) -> AdapterResult<bool> {
         Ok(self.server_list(freshness).await?.iter().any(|server| server.room_types.contains_key(room_type)))
@@ -208,6 +234,14 @@ impl Backend {
         let held =
             self.seats(room_id, Consistency::Local).await?.into_iter().filter(|seat| seat.state == SeatState::Held);
         Ok(held.map(|seat| (seat.player_id, seat.seat_id)).collect())
+    }
+
+    /// Whether a player may have joined before this node had applied its hold. A linearizable lookup would cost every
+    /// join a round trip to the quorum.
+    pub(crate) async fn may_have_missed_hold(&self, address_hash: u64, joined: &RoomRegistration) -> bool {
+        let held = || self.seats_held_for(address_hash, &joined.room_type, Consistency::Local);
+        !self.is_remote()
+            && (joined.seat_count > joined.player_count || held().await.is_ok_and(|held| !held.is_empty()))
     }
 
     /// Lists rooms on online servers that match a query for open rooms, oldest first, by a local read. The list has at
@@ -279,5 +313,34 @@ impl Backend {
     pub(crate) async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>> {
         let seats = if self.is_remote() { self.seats(room_id, Consistency::Local).await? } else { Vec::new() };
         Ok(seats.into_iter().filter(|seat| !seat.has_deadline()).map(|seat| seat.seat_id).collect())
+    }
+}
+
+/// The whole registry.
+impl Backend {
+    pub(crate) async fn overview(&self, server_id: &ServerId) -> AdapterResult<Overview> {
+        let Some(registry) = self.internal() else {
+            return Ok(Overview { totals: self.totals(server_id).await?, ..Overview::default() });
+        };
+        let (surveys, backlogs) = try_join(registry.survey(), registry.backlogs()).await?;
+        Ok(Overview { surveys, backlogs, totals: Totals::default() })
+    }
+
+    /// Lists the waiting and the failed calls of all services.
+    pub(crate) async fn all_calls(&self) -> AdapterResult<Vec<StoredCall>> {
+        let mut calls = Vec::new();
+        let Some(registry) = self.internal() else { return Ok(calls) };
+        for service in registry.backlogs().await?.keys() {
+            for failed in [false, true] {
+                calls.extend(registry.list_calls(service, failed, u32::MAX).await?);
+            }
+        }
+        Ok(calls)
+    }
+
+    /// Stores idempotency keys, if the backend has any use for them.
+    pub(crate) async fn add_keys(&self, keys: &[(Arc<str>, KeyEntry)]) -> AdapterResult<()> {
+        let Some(registry) = self.internal() else { return Ok(()) };
+        try_join_all(keys.iter().map(|(key, entry)| registry.store_key(key, entry.clone()))).await.map(drop)
     }
 }

@@ -32,6 +32,15 @@ pub enum Freshness {
     Current,
 }
 
+/// The servers that the router is shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PlacementList {
+    /// Only this one, which costs no read.
+    Own,
+    /// All that are online.
+    All(Freshness),
+}
+
 calls!(
     remote,
     /// A registry in another process. Each server reads only the parts that it needs.
@@ -43,6 +52,31 @@ calls!(
         /// How long a server may rely on events alone before it compares its rooms with the registry.
         fn comparison_interval(&self) -> Duration {
             Duration::ZERO
+        }
+        /// How long a server that has no doubt pauses between two lists of its rooms, for each room.
+        fn list_pause_per_room(&self) -> Duration {
+            Duration::ZERO
+        }
+        /// How long a declaration can be relied on, before it is repeated.
+        fn declarations_last(&self) -> Duration {
+            Duration::MAX
+        }
+        /// The most current read that needs no quorum.
+        fn freshest_read(&self) -> Consistency {
+            Consistency::Local
+        }
+        /// The lease, if heartbeats wait behind the snapshots on one connection.
+        fn lease_behind_snapshots(&self) -> Option<Duration> {
+            None
+        }
+        /// The lists with which a room is placed, in turn, for as long as no server has space.
+        fn placement_lists(&self) -> &'static [PlacementList] {
+            const CURRENT: PlacementList = PlacementList::All(Freshness::Current);
+            if self.is_batched() { &[CURRENT, CURRENT] } else { &[CURRENT] }
+        }
+        /// What a starting server waits for.
+        fn awaited(&self) -> &'static str {
+            "the adapter"
         }
         /// About how many servers there are, without reading them from a remote registry.
         async fn server_count(&self) -> AdapterResult<u32> {

@@ -11,7 +11,7 @@ use crate::{
         SavedLogins, ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{CarriedDetails, KeyEntry, Rejection, RoomDetails, SleepRule, StoredCall},
-    util::{crash_point::crash_point, gather::Gather, task::try_join_all},
+    util::{crash_point::crash_point, gather::Gather},
 };
 
 /// The maximum number of rooms that a [`Carrier`] owns at a time.
@@ -73,12 +73,8 @@ impl<'a> Carrier<'a> {
 
     /// Copies idempotency keys. Their time starts again.
     pub(super) async fn carry_keys(&self, keys: &[(Arc<str>, KeyEntry)]) -> AdapterResult<()> {
-        if self.to.extras().is_none() {
-            return Ok(());
-        }
         for keys in keys.chunks(CALLS_PER_WRITE) {
-            let writes = keys.iter().map(|(key, entry)| self.to.store_key(key, entry.clone()));
-            try_join_all(writes).await?;
+            self.to.add_keys(keys).await?;
         }
         Ok(())
     }

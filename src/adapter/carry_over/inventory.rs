@@ -33,9 +33,6 @@ impl Inventory {
     pub(super) async fn of_adapter(adapter: &dyn DistributedAdapter) -> AdapterResult<Self> {
         let servers = adapter.servers(Consistency::Linearizable).await?;
         let rooms = adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await?;
-        if adapter.extras().is_none() {
-            return Ok(Self { rooms, servers, ..Self::default() });
-        }
         let mut sleeping_types = Vec::new();
         let room_types: BTreeSet<&RoomType> = rooms.iter().map(|room| &room.room_type).gather();
         for room_type in room_types {
@@ -43,12 +40,7 @@ impl Inventory {
                 sleeping_types.push(room_type.clone());
             }
         }
-        let mut calls = Vec::new();
-        for service in adapter.backlogs().await?.keys() {
-            for failed in [false, true] {
-                calls.extend(adapter.list_calls(service, failed, u32::MAX).await?);
-            }
-        }
+        let calls = adapter.all_calls().await?;
         Ok(Self { rooms, servers, sleeping_types, keys: adapter.list_keys().await?, calls })
     }
 

@@ -9,12 +9,12 @@ mod symptoms;
 
 use std::time::Duration;
 
-use futures_util::future::{try_join, try_join3};
+use futures_util::future::try_join;
 use tokio::time::timeout;
 
 use super::DistributedRoomManager;
 use crate::{
-    adapter::{AdapterResult, Freshness},
+    adapter::{AdapterResult, Freshness, Overview},
     calls::health_finding::{HealthFinding, merge},
     health::ProblemKind,
 };
@@ -52,14 +52,15 @@ impl DistributedRoomManager {
         let adapter = self.adapter().as_ref();
         let options = self.options();
         let servers = adapter.server_list(Freshness::Cached);
-        if adapter.extras().is_none() {
-            let (servers, totals) = try_join(servers, adapter.totals(&options.server_id)).await?;
-            let findings = symptoms::of_totals(&totals).into_iter().chain(symptoms::of_servers(&servers));
-            return Ok(findings.chain(symptoms::of_loads(&servers)).collect());
-        }
-        let (servers, surveys, backlogs) = try_join3(servers, adapter.survey(), adapter.backlogs()).await?;
+        let (servers, Overview { surveys, backlogs, totals }) =
+            try_join(servers, adapter.overview(&options.server_id)).await?;
         let of_rooms = surveys.iter().flat_map(|survey| symptoms::of_rooms(survey, &servers, options.enable_failover));
         let of_servers = symptoms::of_servers(&servers).into_iter().chain(symptoms::of_loads(&servers));
-        Ok(of_rooms.chain(of_servers).chain(symptoms::of_services(&backlogs)).collect())
+        Ok(symptoms::of_totals(&totals)
+            .into_iter()
+            .chain(of_rooms)
+            .chain(of_servers)
+            .chain(symptoms::of_services(&backlogs))
+            .collect())
     }
 }

@@ -54,6 +54,8 @@ pub(crate) struct Hosting {
     pub(super) match_watchers: match_watchers::MatchWatchers,
     /// Triggers an immediate reconciliation with the registry.
     pub(super) compare_now: Notify,
+    /// Triggers a reconciliation if the backend's interval allows one.
+    pub(super) check_now: Notify,
     /// Triggers an immediate attempt to claim ownerless rooms.
     pub(super) claim_now: Notify,
     comparison_due: AtomicBool,
@@ -79,6 +81,7 @@ impl Hosting {
             table,
             match_watchers: match_watchers::MatchWatchers::default(),
             compare_now: Notify::new(),
+            check_now: Notify::new(),
             claim_now: Notify::new(),
             comparison_due: AtomicBool::new(false),
             reserving: AtomicBool::new(false),

@@ -20,9 +20,7 @@ use crate::{
 /// Interval between reconciliations, unless the backend specifies a longer one.
 pub(crate) const PERIOD: Duration = Duration::from_secs(1);
 
-/// Listing a server's rooms costs a remote registry about 10 µs for each. Without a doubt, the server therefore pauses
-/// between two lists: for this long for each room, up to [`LIST_PAUSE_MAX`].
-const LIST_PAUSE_PER_ROOM: Duration = Duration::from_millis(15);
+/// Without a doubt, a server pauses between two lists of its rooms, for as long as the backend wants but at most this.
 const LIST_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// After a sign of a failover or a loss of data, every reconciliation lists the rooms for this long.
 const TROUBLE_LASTS: Duration = Duration::from_mins(1);
@@ -65,14 +63,18 @@ impl Schedule {
 /// Decides whether a routine comparison lists this server's rooms.
 struct LastList {
     at: Instant,
-    rooms: usize,
+    pause: Duration,
 }
 
 impl LastList {
+    fn new(rooms: usize, pause_per_room: Duration) -> Self {
+        let pause = pause_per_room.saturating_mul(rooms.try_into().unwrap_or(u32::MAX));
+        Self { at: Instant::now(), pause: pause.min(LIST_PAUSE_MAX) }
+    }
+
     /// `interval` is the time until the next comparison.
     fn is_outdated(&self, interval: Duration, since_trouble: Option<Duration>) -> bool {
-        let pause = LIST_PAUSE_PER_ROOM.saturating_mul(self.rooms.try_into().unwrap_or(u32::MAX)).min(LIST_PAUSE_MAX);
-        self.at.elapsed() + interval >= pause || since_trouble.is_some_and(|time| time < TROUBLE_LASTS)
+        self.at.elapsed() + interval >= self.pause || since_trouble.is_some_and(|time| time < TROUBLE_LASTS)
     }
 }
 
@@ -114,7 +116,7 @@ pub(crate) struct Reconciler {
 impl Reconciler {
     pub(crate) fn new(hosting: Arc<Hosting>) -> Self {
         let local = Arc::clone(&hosting.local);
-        let last_list = LastList { at: Instant::now(), rooms: 0 };
+        let last_list = LastList::new(0, Duration::ZERO);
         Self {
             local,
             hosting,
@@ -149,10 +151,8 @@ impl Reconciler {
             tokio::select! {
                 () = hosting.compare_now.notified() => return Work::Comparison,
                 () = hosting.claim_now.notified() => return Work::Claim,
+                () = hosting.check_now.notified() => {}
                 () = sleep_until(schedule.check_at) => schedule.check_at = Instant::now() + PERIOD,
-            }
-            if !local.adapter.is_remote() {
-                return Work::Comparison;
             }
             let has_failed = std::mem::replace(failures, local.adapter.failed_requests()) != *failures;
             if hosting.comparison_due.swap(false, Ordering::AcqRel) || has_failed {
@@ -173,7 +173,7 @@ impl Reconciler {
             (Some(server), Work::Claim) => self.hosting.take_orphans(&server).await,
             (None, _) => {
                 // The doubt, if any, is not settled.
-                self.last_list.rooms = 0;
+                self.last_list.pause = Duration::ZERO;
                 Ok(())
             }
         }
@@ -200,7 +200,6 @@ impl Reconciler {
     fn needs_list(&self) -> bool {
         let adapter = &self.local.adapter;
         self.stale_seats.has_suspects()
-            || !adapter.is_remote()
             || self.last_list.is_outdated(adapter.comparison_interval().max(PERIOD), adapter.time_since_trouble())
     }
 
@@ -208,7 +207,7 @@ impl Reconciler {
     async fn compare_rooms(&mut self, server: &ServerEpoch) -> AdapterResult<()> {
         let saved = self.hosting.saved_versions();
         let (listed, is_complete) = self.local.adapter.reachable_rooms(&server.server_id).await?;
-        self.last_list = LastList { at: Instant::now(), rooms: listed.len() };
+        self.last_list = LastList::new(listed.len(), self.local.adapter.list_pause_per_room());
         if saved.replace_lost(&listed, &*self.local.adapter) {
             // The save may fail, and more may be lost.
             self.hosting.compare_soon();
@@ -239,10 +238,12 @@ impl Reconciler {
 mod tests {
     use super::*;
 
+    const PER_ROOM: Duration = Duration::from_millis(15);
+
     #[tokio::test(start_paused = true)]
     async fn pause_between_lists_grows_with_the_rooms_up_to_a_limit() {
         for (rooms, interval_s, expected_s) in [(60, 1, 1), (1_000, 1, 14), (100_000, 1, 29), (100_000, 30, 30)] {
-            let (last, interval) = (LastList { at: Instant::now(), rooms }, Duration::from_secs(interval_s));
+            let (last, interval) = (LastList::new(rooms, PER_ROOM), Duration::from_secs(interval_s));
             tokio::time::advance(interval).await;
             while !last.is_outdated(interval, None) {
                 tokio::time::advance(interval).await;
@@ -253,7 +254,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn recent_trouble_ends_the_pause_between_lists() {
-        let last = LastList { at: Instant::now(), rooms: 100_000 };
+        let last = LastList::new(100_000, PER_ROOM);
         assert!(last.is_outdated(PERIOD, Some(TROUBLE_LASTS / 2)));
         assert!(!last.is_outdated(PERIOD, Some(TROUBLE_LASTS)));
     }

@@ -9,7 +9,7 @@ use super::{Joins, LOOKUP_MAX};
 use crate::{
     adapter::Consistency,
     manager::{entry::attempt::Join, seats::Found},
-    model::{RoomId, RoomRegistration, RoomType, SeatId, SeatRequest},
+    model::{RoomId, RoomType, SeatId, SeatRequest},
     room::JoinError,
 };
 
@@ -35,7 +35,7 @@ impl Joins {
         let held = join.held_seats.take().unwrap_or_default();
         let mut found = self.take_held_or_any(seat, &held, &room_type, join).await?;
         let Found::Here(grant) = &found else { return Ok(found) };
-        if held.len() < 2 && !self.may_have_missed_seat(seat.address_hash, &grant.room).await {
+        if held.len() < 2 && !self.local.adapter.may_have_missed_hold(seat.address_hash, &grant.room).await {
             return Ok(found);
         }
         let mut unused = self.held_seats(seat.address_hash, &room_type, Consistency::Linearizable).await;
@@ -64,14 +64,6 @@ impl Joins {
             }
         }
         self.reserve_any(seat, room_type.clone(), join).await
-    }
-
-    /// Whether the player may have come before this node had applied its hold. A linearizable lookup would cost every
-    /// join a round trip to the quorum.
-    async fn may_have_missed_seat(&self, address_hash: u64, joined: &RoomRegistration) -> bool {
-        !self.local.adapter.is_remote()
-            && (joined.seat_count > joined.player_count
-                || !self.held_seats(address_hash, &joined.room_type, Consistency::Local).await.is_empty())
     }
 
     async fn free(&self, seats: Vec<(RoomId, SeatId)>) {

@@ -22,7 +22,7 @@ use super::{
     local_server::{LocalServer, Phase},
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, Lease},
+    adapter::{AdapterError, AdapterResult, Lease},
     health::{HealthProblem, ProblemGuard, ProblemKind},
     model::{ServerEpoch, ServerStatus},
     registry::Rejection,
@@ -87,9 +87,7 @@ impl LeaseKeeper {
                 let server = ServerEpoch { server_id: options.server_id.clone(), epoch };
                 let sent = Instant::now();
                 let lease = self.renew(&server).await?;
-                if !self.local.adapter.is_remote() {
-                    self.catch_up(&server, lease).await?;
-                }
+                self.catch_up(&server, lease).await?;
                 // The first regular heartbeat comes a whole period from now, which may be too late for this lease.
                 if sent.elapsed() > lease.renewal {
                     self.local.env.host.lease.heartbeat_now.notify_one();
@@ -123,7 +121,7 @@ impl LeaseKeeper {
         };
         tokio::select! {
             biased;
-            listed = self.local.adapter.servers(Consistency::Linearizable) => listed.map(drop),
+            caught_up = self.local.adapter.catch_up() => caught_up,
             never = renewals => never,
         }
     }
@@ -227,15 +225,11 @@ impl LeaseKeeper {
         Some(lease)
     }
 
-    /// Describes another process that is registered with this server id. If two processes share a node id, a remote
-    /// registry treats each registration as a restart. Without this check, each process would replace the other's
-    /// registration at every heartbeat.
+    /// Describes another process that is registered with this server id. Without this check, each process would replace
+    /// the other's registration at every heartbeat.
     async fn displacement(&self) -> Option<String> {
-        if !self.local.adapter.is_remote() {
-            return None;
-        }
         let own = self.local.options.registration();
-        let other = self.local.adapter.server(&own.server_id).await.ok()??;
+        let other = self.local.adapter.rival_of(&own.server_id).await?;
         let here = own.player_address();
         let there = other.player_address();
         (other.status != ServerStatus::Offline && here != there).then(|| {

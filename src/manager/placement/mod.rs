@@ -19,7 +19,7 @@ use super::{
     refusal::refusal,
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, Freshness, ServerList},
+    adapter::{AdapterError, AdapterResult, Freshness, PlacementList, ServerList},
     model::{
         RoomRegistration, RoomType, RoundTrips, RoutingRequest, SeatGrant, ServerId, ServerRegistration,
         encoding::server_keys::LOAD,
@@ -100,19 +100,15 @@ impl Placement {
         if let Some(room_type) = request.room_type.as_ref().filter(|room_type| room_type.kind().has_fixed_id()) {
             return Err(JoinError::NotFound(format!("{} is a single room: join it by its name", room_type.defined())));
         }
-        let mut later: &[Freshness] = &[];
-        let mut servers = if !self.local.adapter.is_remote() {
-            if self.local.adapter.is_batched() {
-                later = &[Freshness::Current];
-            }
-            self.local.server_list(Freshness::Current).await?
-        } else if let Some(own) = self.own_record().filter(|own| self.local.options.router.chooses_local(request, own))
-        {
-            later = &[Freshness::Cached, Freshness::Current];
-            Arc::new(vec![own])
-        } else {
-            later = &[Freshness::Current];
-            self.local.server_list(Freshness::Cached).await?
+        let own = || self.own_record().filter(|own| self.local.options.router.chooses_local(request, own));
+        let lists = self.local.adapter.placement_lists();
+        let mut later = lists.iter().filter_map(|list| match list {
+            PlacementList::Own => None,
+            PlacementList::All(freshness) => Some(*freshness),
+        });
+        let mut servers = match lists.contains(&PlacementList::Own).then(own).flatten() {
+            Some(own) => Arc::new(vec![own]),
+            None => self.local.server_list(later.next().unwrap_or(Freshness::Current)).await?,
         };
         let attempt = move |servers: &ServerList| {
             let (plan, guard) = self.begin(request, servers, T::FILLS_OPEN_ROOMS);
@@ -131,7 +127,7 @@ impl Placement {
                 break;
             }
             self.local.adapter.fetch_batch().await;
-            let next = self.local.server_list(*freshness).await?;
+            let next = self.local.server_list(freshness).await?;
             if !Arc::ptr_eq(&next, &servers) {
                 servers = next;
                 outcome = attempt(&servers).await;

@@ -23,18 +23,20 @@ const KEEPING_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct Recovery {
     env: Arc<Environment>,
     core: Arc<RoomCore>,
-    /// What the room was restored from, and when. Only set on a backend that can lose data.
+    /// Whether the backend can lose data.
+    is_needed: bool,
+    /// What the room was restored from, and when.
     origin: Option<(RunOrigin, Instant)>,
 }
 
 impl Recovery {
     pub(crate) fn new(env: &Arc<Environment>, core: &Arc<RoomCore>) -> Self {
-        Self { env: Arc::clone(env), core: Arc::clone(core), origin: None }
+        Self { env: Arc::clone(env), core: Arc::clone(core), is_needed: env.host.adapter.is_remote(), origin: None }
     }
 
     /// Call before the first hook, which may change the lock or the metadata.
     pub(crate) fn note_origin(&mut self, snapshot: &RawSnapshot) {
-        if self.env.host.adapter.is_remote() {
+        if self.is_needed {
             let origin = RunOrigin::of(snapshot, self.core.is_locked(), &self.core.metadata());
             self.origin = Some((origin, Instant::now()));
         }
@@ -43,7 +45,7 @@ impl Recovery {
     /// Call before the players are told, so that they find the room when they reconnect.
     pub(crate) async fn recover_if_forgotten(&self, game: &mut Game, is_locked: bool) {
         let env = Arc::clone(&self.env);
-        let Some(lost) = env.host.adapter.is_remote().then(|| self.as_lost(game, is_locked)).flatten() else { return };
+        let Some(lost) = self.is_needed.then(|| self.as_lost(game, is_locked)).flatten() else { return };
         let room = &lost.snapshot.room_id;
         let attempts = retry(|| async {
             env.host
