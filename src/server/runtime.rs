@@ -9,6 +9,9 @@ use crate::platform::process::lower_thread_priority;
 /// Amount added to the `nice` value of player and room threads. Under CPU contention, each of them gets about a third
 /// of the CPU time of a cluster thread. Without contention, the value has no effect.
 const NICENESS: i32 = 5;
+/// When more sockets are ready than a thread's own queue holds, Tokio moves half of it to a shared one. By default a busy
+/// thread takes five tasks a millisecond from there, so some players would wait several times as long as the others.
+const SHARED_QUEUE_INTERVAL: u32 = 2;
 
 /// Builds a multi-threaded runtime for a [`Server`](super::Server) that runs players and rooms at a lower priority.
 ///
@@ -31,7 +34,9 @@ const NICENESS: i32 = 5;
 /// # Errors
 /// If the operating system cannot create the threads.
 pub fn players_runtime() -> io::Result<Runtime> {
-    Builder::new_multi_thread().enable_all().thread_name("players").on_thread_start(lower_priority).build()
+    let mut builder = Builder::new_multi_thread();
+    builder.global_queue_interval(SHARED_QUEUE_INTERVAL);
+    builder.enable_all().thread_name("players").on_thread_start(lower_priority).build()
 }
 
 fn lower_priority() {
