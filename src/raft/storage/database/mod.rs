@@ -10,16 +10,19 @@ pub(super) mod pairs;
 use std::{
     fs::{self, File},
     io::{self, Read},
+    panic::resume_unwind,
     path::{Path, PathBuf},
+    sync::mpsc,
+    thread,
 };
 
-use self::pairs::Pair;
+use self::pairs::{Pair, Values};
 use super::{
     closed_database::{Checksum, Contents, Database, Name},
     data_dir::DataDir,
     error::{StorageError, damaged},
     files::{create_folder_durably, remove_durably, sync_folder},
-    snapshots::format::TakeItem,
+    snapshots::format::SnapshotItem,
 };
 use crate::util::private_files::create_folder;
 
@@ -51,14 +54,26 @@ impl Database {
         Self::closed(dir, name, contents)
     }
 
-    /// Passes on the items of a copy of this database, and returns the copy.
-    pub(super) fn read(&self, dir: &DataDir, take: TakeItem<'_>) -> io::Result<Self> {
-        let name = self.copy(dir, |from, to| fs::copy(from, to).map(drop))?;
-        let contents = open::with_database(&name.folder(dir), |database| open::scan(database, take))?;
-        if contents != self.contents {
-            return Err(damaged("sled does not return the records that it was given"));
-        }
-        Self::closed(dir, name, contents)
+    /// Gives `take` the items of a copy of this database, and also returns the copy. A second thread reads it meanwhile.
+    pub(super) fn read<T>(
+        &self,
+        dir: &DataDir,
+        take: impl FnOnce(&mut dyn Iterator<Item = io::Result<SnapshotItem>>) -> T,
+    ) -> io::Result<(T, Self)> {
+        let (sender, batches) = mpsc::channel();
+        let scan = move || {
+            let name = self.copy(dir, |from, to| fs::copy(from, to).map(drop))?;
+            let contents = open::with_database(&name.folder(dir), |database| open::scan(database, sender))?;
+            if contents != self.contents {
+                return Err(damaged("sled does not return the records that it was given"));
+            }
+            Self::closed(dir, name, contents)
+        };
+        thread::scope(|scope| {
+            let scanning = thread::Builder::new().spawn_scoped(scope, scan)?;
+            let taken = take(&mut batches.into_iter().flat_map(Values::into_items));
+            Ok((taken, scanning.join().unwrap_or_else(|panic| resume_unwind(panic))?))
+        })
     }
 
     pub(super) fn copy(&self, dir: &DataDir, copy_file: impl Fn(&Path, &Path) -> io::Result<()>) -> io::Result<Name> {

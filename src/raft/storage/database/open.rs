@@ -5,14 +5,15 @@ use std::{
     io,
     panic::{AssertUnwindSafe, catch_unwind},
     path::Path,
+    sync::mpsc::Sender,
 };
 
 use sled::Db;
 
-use super::pairs::{Pair, Reader};
+use super::pairs::{Pair, Reader, Values};
 use crate::{
     platform::allocator,
-    raft::storage::{closed_database::Contents, data_dir::DataDir, snapshots::format::TakeItem},
+    raft::storage::{closed_database::Contents, data_dir::DataDir},
     util::open_files::shortage,
 };
 
@@ -53,13 +54,18 @@ pub(super) fn with_database<T>(folder: &Path, work: impl FnOnce(&Db) -> io::Resu
     Ok(done)
 }
 
-pub(super) fn scan(database: &Db, take: TakeItem<'_>) -> io::Result<Contents> {
+/// Reads on if nobody receives, since a damaged database is the better explanation.
+#[expect(clippy::needless_pass_by_value, reason = "the receiver ends when it is dropped")]
+pub(super) fn scan(database: &Db, batches: Sender<Values>) -> io::Result<Contents> {
     let (mut contents, mut reader) = (Contents::default(), Reader::default());
     for pair in stored_pairs(database) {
         let (key, value) = pair?;
         contents.add(&key, &value);
-        reader.read(&key, &value, take)?;
+        if let Some(batch) = reader.read(&key, &value) {
+            let _ = batches.send(batch);
+        }
     }
+    let _ = batches.send(reader.values);
     Ok(contents)
 }
 

@@ -4,18 +4,19 @@
 //! moves large pages to files of their own, and never deletes some of those. So a long value is cut into pieces, which
 //! the last bytes of their keys count. A piece that is not full is the last.
 
-use std::{collections::BTreeMap, io};
+use std::{collections::BTreeMap, io, ops::Range};
 
 use crate::{
     codec,
     raft::storage::{
         error::damaged,
-        snapshots::format::{Location, SnapshotItem, TakeItem},
+        snapshots::format::{Location, SnapshotItem},
     },
     registry::{RecordKind, Registry},
 };
 
 const PIECE_BYTES: usize = 4096;
+const BATCH_BYTES: usize = 256 * 1024;
 const LOCATIONS_PER_VALUE: usize = 128;
 /// The first byte of their keys, above those of all records.
 const LOCATIONS: u8 = u8::MAX;
@@ -51,23 +52,47 @@ fn pieces(key: Vec<u8>, items: &[SnapshotItem]) -> impl Iterator<Item = Pair> + 
     })
 }
 
+/// Whole values in one allocation. Small ones that another thread frees would make both wait for the allocator.
+#[derive(Default)]
+pub(super) struct Values {
+    bytes: Vec<u8>,
+    places: Vec<Range<usize>>,
+}
+
+impl Values {
+    pub(super) fn into_items(self) -> impl Iterator<Item = io::Result<SnapshotItem>> {
+        self.places.into_iter().flat_map(move |place| {
+            let (items, error) = match codec::decode::<Vec<SnapshotItem>>(&self.bytes[place]) {
+                Ok(items) => (items, None),
+                Err(error) => (Vec::new(), Some(Err(damaged(error)))),
+            };
+            items.into_iter().map(Ok).chain(error)
+        })
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Reader {
     /// By key, since a longer key can lie between two pieces.
     unfinished: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Those that no batch has had yet.
+    pub(super) values: Values,
 }
 
 impl Reader {
-    /// Call in the order of the keys.
-    pub(super) fn read(&mut self, key: &[u8], piece: &[u8], take: TakeItem<'_>) -> io::Result<()> {
+    /// Call in the order of the keys. Returns a batch when it is full.
+    pub(super) fn read(&mut self, key: &[u8], piece: &[u8]) -> Option<Values> {
         let key = &key[..key.len().saturating_sub(size_of::<u16>())];
-        let mut value = self.unfinished.remove(key).unwrap_or_default();
-        value.extend(piece);
         if piece.len() == PIECE_BYTES {
-            self.unfinished.insert(key.to_vec(), value);
-            return Ok(());
+            self.unfinished.entry(key.to_vec()).or_default().extend(piece);
+            return None;
         }
-        codec::decode::<Vec<SnapshotItem>>(&value).map_err(damaged)?.into_iter().try_for_each(take)
+        let Values { bytes, places } = &mut self.values;
+        let start = bytes.len();
+        bytes.extend(self.unfinished.remove(key).unwrap_or_default());
+        bytes.extend(piece);
+        places.push(start..bytes.len());
+        (bytes.len() >= BATCH_BYTES).then(|| std::mem::take(&mut self.values))
     }
 }
 
@@ -81,15 +106,14 @@ mod tests {
         let record = |zeros| Record { kind: RecordKind::Lock, key: vec![0; zeros], value: vec![7; 8100 + zeros] };
         let records: Vec<_> = (0..100).map(record).collect();
         let pieces = |record: &Record| pieces(record.key.clone(), &[SnapshotItem::Record(record.clone())]);
-        let (mut reader, mut found) = (Reader::default(), Vec::new());
-        for (key, piece) in records.iter().flat_map(pieces).collect::<BTreeMap<_, _>>() {
-            let mut take = |item| {
-                let SnapshotItem::Record(record) = item else { panic!("{item:?}") };
-                found.push(record);
-                Ok(())
-            };
-            reader.read(&key, &piece, &mut take).expect("read");
-        }
+        let (mut reader, pairs) = (Reader::default(), records.iter().flat_map(pieces).collect::<BTreeMap<_, _>>());
+        let batches: Vec<_> = pairs.iter().filter_map(|(key, piece)| reader.read(key, piece)).collect();
+        let record = |item| match item {
+            Ok(SnapshotItem::Record(record)) => record,
+            other => panic!("{other:?}"),
+        };
+        let mut found: Vec<_> =
+            batches.into_iter().chain([reader.values]).flat_map(Values::into_items).map(record).collect();
         found.sort();
         assert_eq!(found, records);
     }

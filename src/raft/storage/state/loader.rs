@@ -1,14 +1,6 @@
 //! Builds a state from the items of a Raft snapshot or of sled.
 
-use std::{
-    collections::BTreeMap,
-    fs::File,
-    io,
-    panic::resume_unwind,
-    path::Path,
-    sync::{Arc, mpsc},
-    thread,
-};
+use std::{collections::BTreeMap, fs::File, io, path::Path, sync::Arc};
 
 use super::view::{AppliedState, StateView};
 use crate::{
@@ -53,30 +45,25 @@ impl Loader {
         loader.finish(meta.into())
     }
 
-    /// Loads a copy of a verified database, and also returns the copy. A second thread reads it, which takes about as
-    /// long as building the registry.
+    /// Loads a copy of a verified database, and also returns the copy.
     pub(in crate::raft::storage) fn load_database(
         mut self,
         database: &Database,
         dir: &DataDir,
         applied: AppliedState,
     ) -> io::Result<(StateView, Database)> {
-        let (sender, records) = mpsc::channel();
-        let (copy, registry) = thread::scope(|scope| {
-            let loader = &mut self;
-            let reading = thread::Builder::new().spawn_scoped(scope, move || {
-                database.read(dir, &mut |item| match item {
-                    SnapshotItem::Record(record) => {
-                        // The receiver has its own error.
-                        let _ = sender.send(record);
-                        Ok(())
-                    }
-                    item => loader.take(item),
-                })
-            })?;
-            let registry = Registry::restore(records);
-            io::Result::Ok((reading.join().unwrap_or_else(|panic| resume_unwind(panic))?, registry))
+        let mut taken = Ok(());
+        let (registry, copy) = database.read(dir, |items| {
+            let record = |item| match item {
+                Ok(SnapshotItem::Record(record)) => Some(record),
+                other => {
+                    taken = std::mem::replace(&mut taken, Ok(())).and(other.and_then(|item| self.take(item)));
+                    None
+                }
+            };
+            Registry::restore(items.filter_map(record))
         })?;
+        taken?;
         Ok((self.with_rooms(registry, applied)?, copy))
     }
 
