@@ -58,44 +58,47 @@ s={number:++this.#lastNumber,at:e,sentCount:t,uploadSeconds:a,isCheck:r};return 
 s.number}onPacket(){this.#hasReceived=!0,this.#downloadSeconds=0}onBusy({bytes:e=0,receiving:t}){this.#downloadSeconds=Math.ceil(e/8192),t&&this.#restart()}onReply(e,t){
 let i=this.#unanswered.find(a=>a.number===t);if((!i||i.isCheck||this.#pending.length)&&this.onPacket(),!i)return 0;this.#unanswered=this.#unanswered.filter(a=>a.number>
 i.number),this.ping=e-i.at;let r=i.isCheck&&this.#pending.shift();return r&&(this.#checkedCount=r.sentCount),r===i&&(this.clockPing=this.ping),i.sentCount}#restart(){this.age=0,
-this.#hasReceived=!1}},UNITS=[1,0,0,10,100],scratch=new DataView(new ArrayBuffer(8)),Codes=class{#length=0;#bit;#bytes;#pace;constructor(e,t,i){this.#bytes=
-e,this.#bit=t*8,this.#pace=i+240}next(e,{kind:t,change:i}){let r=0;for(;r<8&&!this.#bits(1);)r++;let a=(1<<r)+this.#bits(r)-1,s=this.#length+(a>>1^-(a&1));if(s<
-0)return;this.#length=s;let[$,n,o]=[0,0,0];s&&($=this.#bits(1)?-1:1,n=s>32?this.#bits(32):this.#led(s),s>32&&(o=this.#led(s-32)));let h=e+i*this.#pace/240;
-return t===1?(scratch.setFloat32(0,h),scratch.setInt32(0,scratch.getInt32(0)+$*n),scratch.getFloat32(0)):t!==2?(Math.floor(h*UNITS[t]+.5)+$*(o*4294967296+n))/UNITS[t]:(scratch.setFloat64(0,h),n=scratch.
-getUint32(4)+$*n,scratch.setUint32(4,n),scratch.setUint32(0,scratch.getUint32(0)+$*o+Math.floor(n/4294967296)),scratch.getFloat64(0))}#led(e){return(1<<e-1|this.#bits(e-1))>>>0}#bits(e){
-let t=this.#bit,i=this.#bit+=e,r=this.#bytes[t>>3]>>(t&7);for(let a=(t|7)+1;a<i;a+=8)r|=this.#bytes[a>>3]<<a-t;return(e<32?r&~(-1<<e):r)>>>0}};function changeOf(e,t){return typeof e==
-"number"&&Number.isFinite(t-e)?t-e:0}function decodeUtf8(e,t,i){if(i-t>4096&&globalThis.TextDecoder)return new globalThis.TextDecoder("utf-8",{ignoreBOM:!0}).decode(e.subarray(t,i));let r="";for(let a=t;a<
-i;){let s=[];for(;a<i&&s.length<4096;){let $=e[a++],n=$<128?0:$<224?1:$<240?2:3,o=n?$&63>>n:$;for(;n--;)o=o<<6|e[a++]&63;s.push(o)}r+=String.fromCodePoint(...s)}return r}function utf8Length(e){let t=0;
-for(let i=0;i<e.length;i++){let r=e.charCodeAt(i),a=r>=55296&&r<57344;t+=r<128?1:r<2048||a?2:3}return t}var TYPE={patch:1,own:2,motion:4,tick:8},STEP={descend:2,numbers:3,remove:4,insert:5,repeat:6},KEYS=new WeakMap,
-MOTIONS=new WeakMap,SMALL_KEYS_MAX=128,Reader=class{#names=[];#at=4;#codes;#bytes;#view;#options;constructor(e,t={}){this.#options=t,this.#bytes=
-new Uint8Array(e),this.#view=new DataView(e),this.isState=String.fromCharCode(...this.#bytes.subarray(0,3))==="$rf",this.isOwn=(this.#bytes[3]&TYPE.own)>0}static tick(e){let t=new Uint8Array(
-e)[3]===TYPE.tick?new this(e):void 0;if(!t?.isState)return;let i=[];for(;t.#at<t.#bytes.length;)i.push(t.#number(0,!1));return i}read(e){let t=this.#read(e);if(this.#at>
-this.#bytes.length)throw new RangeError("a state is cut short");return t}#read(e){if(!(this.#bytes[3]&TYPE.patch))return e=this.#value(),{value:e,changes:e};if(this.#bytes[3]&
-TYPE.motion){let a=this.#number(0);this.#codes=new Codes(this.#bytes,this.#skip(),a)}let t;(!this.#codes||this.#at<this.#bytes.length)&&(t=new this.
-constructor(this.#view.buffer),t.#at=this.#skip());let i=this.#codes&&MOTIONS.get(e)||[],r={value:e,changes:e};return r.changes=this.#change(r,"value",i,t),MOTIONS.
-set(r.value,i),r}#skip(){let e=this.#number(0,!1);return(this.#at+=e)-e}#change(e,t,i,r){let a=e[t],s=KEYS.get(a),$=Array.isArray(a)?void 0:s??Object.keys(a),n=$&&$.length>
-SMALL_KEYS_MAX,o=n?Object.create(null):{},h=s&&this.#options.freezeState?s.list??=valuesOf(a,s):this.#writable(a,n),p=Array.isArray(h),v={target:h,isList:p,keys:$,changes:o,motion:i,at:0},
-l=r&&this.#follow(v,r);for(this.#advance(v,i.length);i.length&&!i[i.length-1];)i.pop();if(!(!r&&!i.length))return $&&p?h=objectOf($,h):$&&l&&this.#options.freezeState&&(h=objectOf(
-$,valuesOf(h,$))),$&&l?this.#noteOrder(h,$):s&&h!==a&&KEYS.set(h,s),e[t]=this.#seal(h),n&&Object.setPrototypeOf(o,Object.prototype),l&&!$?Array.from(h):o}#follow(e,t){let{target:i,
-isList:r,keys:a,changes:s,motion:$}=e,n=!1;for(let o=0;;){let h=t.#number(0,!1),p=h&7;if(!p)return n;this.#advance(e,e.at+(h>>3));let{at:v}=e;$.length<v&&($.length=v),(p===STEP.insert||
-p===STEP.remove)&&(n=!0);let l=p===STEP.numbers||p===STEP.remove||p===STEP.repeat?t.#bytes[t.#at++]:8;if(p===STEP.remove){$.splice(v,l>>3),r&&i.splice(v,l>>3);for(let d of a?.splice(v,
-l>>3)??[])r||delete i[d],s[own(s,d)]=null;continue}for(p===STEP.insert&&($.splice(v,0,void 0),a?.splice(v,0,this.#key()),r&&i.splice(v,0,null)),e.at+=l>>3;v<e.at;v++){let d=a?own(s,a[v]):v,u=r?
-v:own(i,d),f=t.#at;if(p===STEP.descend&&(o=f),p===STEP.repeat&&(t.#at=o),p===STEP.descend||p===STEP.repeat)s[d]=this.#change(i,u,$[v]??=[],t),$[v].length||($[v]=void 0);else{let m=p===
-STEP.numbers?this.#number(l&7):this.#value();$[v]=p===STEP.numbers?{kind:l&7,change:changeOf(i[u],m)}:void 0,s[d]=i[u]=m}p===STEP.repeat&&(t.#at=f)}}}#advance(e,t){let{
-target:i,isList:r,keys:a,changes:s,motion:$}=e;for(let n=e.at;n<t&&n<$.length;n++){let o=$[n];if(!o)continue;let h=a?a[n]:n,p=r?n:h,v=Array.isArray(o),l=v?this.#change(i,p,o):this.#codes?.
-next(i[p],o);if(l===void 0){$[n]=void 0;continue}s[own(s,h)]=l,!v&&(o.change=changeOf(i[p],l),i[p]=l)}e.at=t}#writable(e,t){if(!this.#options.immutableState&&Object.isExtensible(e))return e;
-if(Array.isArray(e))return Array.from(e);if(!t)return{...e};let i=Object.keys(e);return objectOf(i,valuesOf(e,i))}#noteOrder(e,t){let i=this.#options.freezeState&&t.length<=SMALL_KEYS_MAX&&
-Object.keys(e);(!i||t.some((r,a)=>r!==i[a]))&&KEYS.set(e,t)}#seal(e){return this.#options.freezeState?Object.freeze(e):e}#value(){let e=this.#bytes[this.#at++];
-if(e<5)return this.#number(e);if(e<8)return[null,!1,!0][e-5];let t=this.#number(0,!1);if(e===8)return this.#text(t);if(e===9)return this.#seal(Array.from({length:t},()=>this.
-#value()));let i=Array.from({length:t},()=>""),r={};return i.forEach((a,s)=>r[own(r,i[s]=this.#key())]=this.#value()),this.#noteOrder(r,i),this.#seal(r)}#key(){
-let e=this.#number(0,!1);return e%2?this.#names[(e-1)/2]??=this.#text(this.#number(0,!1)):this.#text(e/2)}#text(e){return decodeUtf8(this.#bytes,
-this.#at,this.#at+=e)}#number(e,t=!0){if(e===1)return this.#view.getFloat32((this.#at+=4)-4,!0);if(e===2)return this.#view.getFloat64((this.#at+=
-8)-8,!0);let i=0;for(let r=1,a=128;a>127;r*=128)i+=(a=this.#bytes[this.#at++])%128*r;return t&&(i=i%2?-(i+1)/2:i/2),e?i/(e===3?10:100):i}};function valuesOf(e,t){return t.map(i=>e[i])}
-function objectOf(e,t){let i=e.length>SMALL_KEYS_MAX?Object.create(null):{};for(let r=0;r<e.length;r++)i[own(i,e[r])]=t[r];return Object.setPrototypeOf(i,Object.prototype)}function updated(e,{data:t,whole:i,
-patch:r=!1,nulls:a=[]},{freezeState:s}){let $=i?t:a.reduce(withNull,merged(e,t,r));return s?frozen($,e):$}function frozen(e,t){if(e===t||Object(e)!==e)return e;for(let i of Object.keys(e))frozen(e[i],
-t?.[i]);return Object.freeze(e)}function merged(e,t,i){if(Object(t)!==t||Array.isArray(t))return t;let r=Object(e)!==e||Array.isArray(e)?{}:{...e};for(let a in t)t[a]===null?delete r[a]:r[own(r,a)]=i?
-merged(r[a],t[a],!0):t[a];return r}function withNull(e,[t,...i]){return{...e,[t]:i.length?withNull(e[t],i):null}}var PACKET={request:0,response:1,error:2,message:3,step:8,heartbeat:9},STEP_TYPE="$step",
-BINARY=Symbol("binary"),LEAVE_TIMEOUT_MS=3e3,HANDSHAKE=0,CLOSE_TOO_LARGE=1009,Link=class{heartbeat=new Heartbeat;hasOpened=!1;messageBytesMax=1/0;isSilent=!1;hasRejectedPacket=!1;hasLeft=!1;onEcho;unconfirmed=[];error;#addresses;#socket;#label;#timeoutMs;#sentCount=0;#lastId=HANDSHAKE;#requests=new Map;#ticker;#lap=stopwatch();#backlog=[];#onMessage;#onClose;constructor({
+this.#hasReceived=!1}},UNITS=[1,0,0,10,100],scratch=new DataView(new ArrayBuffer(8)),Moving=class{kind=0;value=0;change=0;first;next;constructor(e,t){this.at=e,this.key=t}move(e,t){return this.
+change=typeof e=="number"&&Number.isFinite(t-e)?t-e:0,this.value=t}},Codes=class{#length=0;#bit;#bytes;#pace;constructor(e,t,i){this.#bytes=e,this.#bit=
+t*8,this.#pace=i+240}next(e){let{kind:t,value:i}=e,r=0;for(;r<8&&!(this.#bytes[this.#bit>>3]>>(this.#bit++&7)&1);)r++;let a=r&&(1<<r)+this.#bits(r)-1,s=this.#length+
+(a>>1^-(a&1));if(s<0)return!1;this.#length=s;let $=0,n=0,o=0;s&&($=this.#bytes[this.#bit>>3]>>(this.#bit++&7)&1?-1:1,n=s>32?this.#bits(32):this.#led(s),
+s>32&&(o=this.#led(s-32)));let h=i+e.change*this.#pace/240;return t===1?(scratch.setFloat32(0,h),scratch.setInt32(0,scratch.getInt32(0)+$*n),h=scratch.getFloat32(0)):t===2?(scratch.setFloat64(
+0,h),n=scratch.getUint32(4)+$*n,scratch.setUint32(4,n),scratch.setUint32(0,scratch.getUint32(0)+$*o+Math.floor(n/4294967296)),h=scratch.getFloat64(0)):h=(Math.floor(h*UNITS[t]+.5)+$*(o*4294967296+n))/
+UNITS[t],e.move(i,h),!0}#led(e){return(1<<e-1|this.#bits(e-1))>>>0}#bits(e){let t=this.#bit,i=this.#bit+=e,r=this.#bytes[t>>3]>>(t&7);for(let a=(t|7)+1;a<
+i;a+=8)r|=this.#bytes[a>>3]<<a-t;return(e<32?r&~(-1<<e):r)>>>0}};function decodeUtf8(e,t,i){if(i-t>4096&&globalThis.TextDecoder)return new globalThis.TextDecoder("utf-8",{ignoreBOM:!0}).decode(
+e.subarray(t,i));let r="";for(let a=t;a<i;){let s=[];for(;a<i&&s.length<4096;){let $=e[a++],n=$<128?0:$<224?1:$<240?2:3,o=n?$&63>>n:$;for(;n--;)o=o<<6|e[a++]&63;s.push(o)}r+=String.fromCodePoint(...s)}
+return r}function utf8Length(e){let t=0;for(let i=0;i<e.length;i++){let r=e.charCodeAt(i),a=r>=55296&&r<57344;t+=r<128?1:r<2048||a?2:3}return t}var TYPE={patch:1,own:2,motion:4,tick:8},STEP={descend:2,
+numbers:3,remove:4,insert:5,repeat:6},KEYS=new WeakMap,MOTIONS=new WeakMap,SMALL_KEYS_MAX=128,Reader=class{#names=[];#at=4;#codes;#bytes;#view;#options;constructor(e,t={}){
+this.#options=t,this.#bytes=new Uint8Array(e),this.#view=new DataView(e),this.isState=String.fromCharCode(...this.#bytes.subarray(0,3))==="$rf",this.isOwn=(this.#bytes[3]&
+TYPE.own)>0}static tick(e){let t=new Uint8Array(e)[3]===TYPE.tick?new this(e):void 0;if(!t?.isState)return;let i=[];for(;t.#at<t.#bytes.length;)i.push(t.#number(0,!1));return i}read(e){
+let t=this.#read(e);if(this.#at>this.#bytes.length)throw new RangeError("a state is cut short");return t}#read(e){if(!(this.#bytes[3]&TYPE.patch))return e=this.
+#value(),{value:e,changes:e};if(this.#bytes[3]&TYPE.motion){let s=this.#number(0);this.#codes=new Codes(this.#bytes,this.#skip(),s)}let t;(!this.#codes||
+this.#at<this.#bytes.length)&&(t=new this.constructor(this.#view.buffer),t.#at=this.#skip());let i=this.#codes&&MOTIONS.get(e)||new Moving(0),{target:r=e,
+changes:a}=this.#change(e,i,t);return MOTIONS.set(r,i),{value:r,changes:a}}#skip(){let e=this.#number(0,!1);return(this.#at+=e)-e}#change(e,t,i){let{next:r}=t;t.
+next=t.first;let a={old:e,target:void 0,isList:!1,noted:void 0,changes:void 0,last:t,shift:0},s=i&&this.#open(a)&&!Array.isArray(e)?a.noted??Object.keys(e):a.noted,$=i&&this.#follow(a,
+i,s);this.#advance(a,1/0),t.first=t.next,t.next=r;let{noted:n}=a,{target:o}=a;return o&&(n&&a.isList?o=objectOf(n,o):s&&$&&this.#options.freezeState&&(o=objectOf(s,valuesOf(o,s))),s&&$?
+this.#noteOrder(o,s):n&&o!==e&&KEYS.set(o,n),a.target=this.#seal(o),n&&Object.setPrototypeOf(a.changes,Object.prototype),$&&!s&&(a.changes=Array.from(o))),a}#open(e){let t=e.noted=
+KEYS.get(e.old),i=t&&t.length>SMALL_KEYS_MAX;return e.changes=i?Object.create(null):{},e.target=t&&this.#options.freezeState?t.list??=valuesOf(e.old,t):this.#writable(e.old,i),e.isList=
+Array.isArray(e.target),e.target}#follow(e,t,i){let{target:r,isList:a,changes:s}=e,$=!1;for(let n=0,o=0;;){let h=t.#number(0,!1),p=h&7;if(!p)return $;this.#advance(e,n+=h>>3),(p===
+STEP.insert||p===STEP.remove)&&($=!0);let v=p===STEP.numbers||p===STEP.remove||p===STEP.repeat?t.#bytes[t.#at++]:8,c=n+(v>>3);if(p===STEP.remove){for(;taken(e,c););e.shift-=c-n,a&&r.splice(
+n,c-n);for(let d of i?.splice(n,c-n)??[])a||delete r[d],s[own(s,d)]=null;continue}for(p===STEP.insert&&(e.shift++,i?.splice(n,0,this.#key()),a&&r.splice(n,0,null));n<c;n++){let d=i?own(s,i[n]):
+n,u=a?n:own(r,d),f=t.#at,w=taken(e,n+1),m=new Moving(n,i?.[n]);p===STEP.descend&&(o=f),p===STEP.repeat&&(t.#at=o),p===STEP.descend||p===STEP.repeat?(m.first=w?.first,{target:r[u],changes:s[d]}=
+this.#change(r[u],m,t)):p===STEP.numbers?(m.kind=v&7,s[d]=r[u]=m.move(r[u],this.#number(v&7))):s[d]=r[u]=this.#value(),p===STEP.repeat&&(t.#at=f),!(p!==STEP.numbers&&!m.
+first)&&(m.next=e.last.next,e.last=e.last.next=m)}}}#advance(e,t){for(let i;(i=e.last.next)&&i.at+e.shift<t;){let r=i.at+=e.shift,a=i.key??r,s=i.first&&this.#change((e.target??e.old)[e.
+isList?r:a],i),$=s?s.target:this.#codes?.next(i)?i.value:void 0;if($===void 0){e.last.next=i.next;continue}let n=e.target??this.#open(e);n[e.isList?r:a]=$,e.changes[own(e.changes,a)]=s?
+s.changes:$,e.last=i}}#writable(e,t){if(!this.#options.immutableState&&Object.isExtensible(e))return e;if(Array.isArray(e))return Array.from(e);if(!t)return{...e};let i=Object.keys(e);
+return objectOf(i,valuesOf(e,i))}#noteOrder(e,t){let i=this.#options.freezeState&&t.length<=SMALL_KEYS_MAX&&Object.keys(e);(!i||t.some((r,a)=>r!==i[a]))&&KEYS.set(e,t)}#seal(e){
+return this.#options.freezeState?Object.freeze(e):e}#value(){let e=this.#bytes[this.#at++];if(e<5)return this.#number(e);if(e<8)return[null,!1,!0][e-5];let t=this.
+#number(0,!1);if(e===8)return this.#text(t);if(e===9)return this.#seal(Array.from({length:t},()=>this.#value()));let i=Array.from({length:t},()=>""),r={};return i.forEach(
+(a,s)=>r[own(r,i[s]=this.#key())]=this.#value()),this.#noteOrder(r,i),this.#seal(r)}#key(){let e=this.#number(0,!1);return e%2?this.#names[(e-1)/
+2]??=this.#text(this.#number(0,!1)):this.#text(e/2)}#text(e){return decodeUtf8(this.#bytes,this.#at,this.#at+=e)}#number(e,t=!0){if(e===
+1)return this.#view.getFloat32((this.#at+=4)-4,!0);if(e===2)return this.#view.getFloat64((this.#at+=8)-8,!0);let i=0;for(let r=1,a=128;a>127;r*=128)i+=(a=this.#bytes[this.
+#at++])%128*r;return t&&(i=i%2?-(i+1)/2:i/2),e?i/(e===3?10:100):i}};function taken({last:e,shift:t},i){let{next:r}=e;if(!(!r||r.at+t>=i))return e.next=r.next,r}function valuesOf(e,t){return t.
+map(i=>e[i])}function objectOf(e,t){let i=e.length>SMALL_KEYS_MAX?Object.create(null):{};for(let r=0;r<e.length;r++)i[own(i,e[r])]=t[r];return Object.setPrototypeOf(i,Object.prototype)}function updated(e,{
+data:t,whole:i,patch:r=!1,nulls:a=[]},{freezeState:s}){let $=i?t:a.reduce(withNull,merged(e,t,r));return s?frozen($,e):$}function frozen(e,t){if(e===t||Object(e)!==e)return e;for(let i of Object.keys(
+e))frozen(e[i],t?.[i]);return Object.freeze(e)}function merged(e,t,i){if(Object(t)!==t||Array.isArray(t))return t;let r=Object(e)!==e||Array.isArray(e)?{}:{...e};for(let a in t)t[a]===null?delete r[a]:
+r[own(r,a)]=i?merged(r[a],t[a],!0):t[a];return r}function withNull(e,[t,...i]){return{...e,[t]:i.length?withNull(e[t],i):null}}var PACKET={request:0,response:1,error:2,message:3,step:8,heartbeat:9},STEP_TYPE="\
+$step",BINARY=Symbol("binary"),LEAVE_TIMEOUT_MS=3e3,HANDSHAKE=0,CLOSE_TOO_LARGE=1009,Link=class{heartbeat=new Heartbeat;hasOpened=!1;messageBytesMax=1/0;isSilent=!1;hasRejectedPacket=!1;hasLeft=!1;onEcho;unconfirmed=[];error;#addresses;#socket;#label;#timeoutMs;#sentCount=0;#lastId=HANDSHAKE;#requests=new Map;#ticker;#lap=stopwatch();#backlog=[];#onMessage;#onClose;constructor({
 Socket:e,attemptMs:t,addresses:i},r){this.url=r,this.#addresses=i,this.#label=withoutQuery(r),this.#timeoutMs=t;let a=this.#socket=openSocket(e,r);links.add(this),watchPageCache(),
 a.binaryType="arraybuffer",a.onopen=()=>{if(this.error)return a.close();this.hasOpened=!0,this.#requests.get(HANDSHAKE)?.resolve(this),this.#startTicker()},a.onmessage=({data:s})=>{try{
 this.#read(s)}catch($){this.close(`${this.#label} sent an unreadable packet: ${$.message}`)}},a.onerror=s=>{this.close(`the connection to ${this.#label} failed${s?.message?`: ${s.
@@ -233,7 +236,7 @@ s.heartbeat.tolerance=1),this.#receive(p,v))},p=>this.#link===s&&this.#reconnect
 #config;a&&s.onFailed(i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),o=!t&&Date.now()-this.#connectedAt<SHORT_LIVED_MS;if(this.#shortLivedCount=o?this.#shortLivedCount+
 1:0,this.#setStatus("reconnecting",e,this.#disconnect()),this.status!=="reconnecting")return;let h=this.#search=new Search(this.#config,r?[i]:[],this.#relayedPast),
 p={remembers:!0,lastSend:this.#outbox.lastNumber,playerData:this.#playerData},v=this.token?{name:"ReconnectRoom",input:{sessionToken:this.token,...p,...$}}:{name:"JoinRoom",input:{roomId:this.
-id,watch:!0,playerData:this.#playerData,...$},isRepeated:!0},l=Date.now(),d=()=>globalThis.document?.hidden&&Date.now()-l<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await h.backOff(
+id,watch:!0,playerData:this.#playerData,...$},isRepeated:!0},c=Date.now(),d=()=>globalThis.document?.hidden&&Date.now()-c<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await h.backOff(
 this.#shortLivedCount*1e3),await this.#takeSeat(h,v,n,RECONNECT_TIMEOUT_MS,d)}catch(u){this.#finish(u)}}#finish(e){if(e&&!isTemporary(e)&&(this.#isSeated=!1),this.
 #wantsToLeave&&this.#isSeated&&(this.#isSeated=!1,this.#config.leaveLater(this.token)),this.#status!=="left"){for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(
 t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(e),this.#requests.giveUpAll(e?.detail??"the player has left the room"),
@@ -245,12 +248,12 @@ inMemory={};function keptSeats(e){return!ofPage&&e&&records()===inMemory&&warn("
 ()=>globalThis.sessionStorage.getItem(TAB_KEY))??this.#page;#playing=new Map;#lastTakenAt=0;#hasLock=!1;#unlock=()=>{};#givingUp;constructor(){globalThis.
 addEventListener?.("pagehide",()=>{attempt(()=>globalThis.sessionStorage.setItem(TAB_KEY,this.#tab)),this.#storeAll(!0),this.#unlock()}),globalThis.addEventListener?.("pageshow",
 e=>e.persisted&&this.#open()),globalThis.addEventListener?.("storage",()=>this.#endTakenSeats()),this.#open()}async take({urls:e,book:t,login:i,ignoresUser:r,timeoutMs:a,call:s,
-options:$,resume:n,enter:o}){let{signal:h,newSeat:p,seatName:v,playerData:l}=$;if(h&&(await h).aborted)return o();let d=c=>JSON.stringify([e,c]),u=[s,{code:normalized(s.roomId??"")}].map(d),f=()=>stored().
-filter(c=>!this.#playing.has(c.token)&&u.some(U=>c.keys.includes(U))),m=hash(JSON.stringify(v?{seatName:v}:[l])),[k]=f().length?await Promise.all([heldLocks(),r||i.refresh(a)]):[],w=c=>c.isFree||
-c.hasLock&&k?.includes(PREFIX+c.page)===!1,y=f().filter(c=>!c.isLeft),b=y.find(c=>c.tab===this.#tab&&w(c)&&(r||c.user===i.user)),O=c=>c.user===i.user&&(c.user?!r:c.person===m),I=c=>v&&c.person===
-m&&(r||c.user===i.user),S=p?void 0:b??y.filter(c=>I(c)||O(c)&&w(c)).pop(),T=f().filter(c=>c.isLeft?c.page!==this.#page:p&&c.token===b?.token),A=S&&this.#resume(S,n);(p||T.length)&&await(this.
-#givingUp=Promise.all([this.#givingUp,Promise.all(T.map(c=>giveUp(c,n)))]));let E=A&&await A,g=E??await o(),L=codeIn(g.id).map(c=>d({code:c})).concat(d(s),d({roomId:g.id})),M=E&&S,R=Array.
-from(new Set(L.concat(M?.keys??[]))),N=M?.takenAt??(this.#lastTakenAt=Math.max(Date.now(),this.#lastTakenAt+1)),C={token:g.token,keys:R,user:i.user,person:m,takenAt:N,team:g.team};return this.
+options:$,resume:n,enter:o}){let{signal:h,newSeat:p,seatName:v,playerData:c}=$;if(h&&(await h).aborted)return o();let d=l=>JSON.stringify([e,l]),u=[s,{code:normalized(s.roomId??"")}].map(d),f=()=>stored().
+filter(l=>!this.#playing.has(l.token)&&u.some(U=>l.keys.includes(U))),w=hash(JSON.stringify(v?{seatName:v}:[c])),[m]=f().length?await Promise.all([heldLocks(),r||i.refresh(a)]):[],b=l=>l.isFree||
+l.hasLock&&m?.includes(PREFIX+l.page)===!1,y=f().filter(l=>!l.isLeft),k=y.find(l=>l.tab===this.#tab&&b(l)&&(r||l.user===i.user)),O=l=>l.user===i.user&&(l.user?!r:l.person===w),I=l=>v&&l.person===
+w&&(r||l.user===i.user),S=p?void 0:k??y.filter(l=>I(l)||O(l)&&b(l)).pop(),T=f().filter(l=>l.isLeft?l.page!==this.#page:p&&l.token===k?.token),A=S&&this.#resume(S,n);(p||T.length)&&await(this.
+#givingUp=Promise.all([this.#givingUp,Promise.all(T.map(l=>giveUp(l,n)))]));let E=A&&await A,g=E??await o(),L=codeIn(g.id).map(l=>d({code:l})).concat(d(s),d({roomId:g.id})),M=E&&S,R=Array.
+from(new Set(L.concat(M?.keys??[]))),N=M?.takenAt??(this.#lastTakenAt=Math.max(Date.now(),this.#lastTakenAt+1)),C={token:g.token,keys:R,user:i.user,person:w,takenAt:N,team:g.team};return this.
 #add(g,()=>({...C,memory:g[MEMORY],addresses:t.remember(g.address)})),g}onLateLeave(e,t){let i=read(e);this.#playing.delete(e),i&&this.#store({...i,isLeft:!0},!0),t.then(()=>forget(
 e),()=>{})}#add(e,t){let{token:i}=e;this.#playing.set(i,{current:t,room:e}),this.#store(t(),!1),e.onStatus((r,{error:a})=>{r!=="left"||!this.#playing.delete(i)||read(i)?.
 page===this.#page&&(isTemporary(a)?this.#store(t(),!0):forget(i))})}async #resume(e,t){this.#playing.set(e.token,{current:()=>e}),this.#store(e,!1);try{return Object.
@@ -291,10 +294,10 @@ this.#signal?.removeEventListener("abort",this.#stop)}}get #isEnded(){return thi
 "LeaveQueue",{}).catch(()=>{}),this.#search?.stop()};#others(){return Array.from(this.#config.singleSearches??[]).filter(e=>e!==this)}#replaceOthers(e){for(let t of this.
 #others().filter(i=>!e||i.#input.queue===e))t.#replaced=replaced(),t.#stop()}#throwIfAborted(){if(this.#replaced)throw this.#replaced;throwIfAborted(
 this.#signal)}async #wait(e,t){let{addresses:i,pastMatches:r,timeoutMs:a}=this.#config,s={name:"FindMatch",input:{...this.#input,addresses:!0,reasons:!0,returns:this.#returns||
-void 0,resume:this.#resume,formerRooms:r.roomIds},isRepeated:t},{link:$}=await e.run(s,i.ordered(),t?REQUEUE_TIMEOUT_MS:a);this.#link=$;let n=await new Promise((o,h)=>{let p=(v,l)=>{if(v===
-"$match"&&o(l),v==="$unmatched"&&h(failure(l.code,l.message,l.reason)),v!=="$waiting")return;let{resume:d=this.#resume,...u}=l;this.#resume=d,this.#returns=!1,this.#onWait&&
+void 0,resume:this.#resume,formerRooms:r.roomIds},isRepeated:t},{link:$}=await e.run(s,i.ordered(),t?REQUEUE_TIMEOUT_MS:a);this.#link=$;let n=await new Promise((o,h)=>{let p=(v,c)=>{if(v===
+"$match"&&o(c),v==="$unmatched"&&h(failure(c.code,c.message,c.reason)),v!=="$waiting")return;let{resume:d=this.#resume,...u}=c;this.#resume=d,this.#returns=!1,this.#onWait&&
 notify([this.#onWait],u)};$.listen(p,()=>o(void 0))});return!n&&!this.#isEnded&&i.onFailed($.url),n}async #join({roomId:e,reservation:t,team:i}){let{capabilities:r,pastMatches:a,
-singleSearches:s}=this.#config,$={roomId:e,reservation:t,playerData:this.#playerData,...r},n=(v,l)=>{a.add(v),l?.reason==="unfilled"&&a.keepWait(this.#input.queue,this.#resume)},
+singleSearches:s}=this.#config,$={roomId:e,reservation:t,playerData:this.#playerData,...r},n=(v,c)=>{a.add(v),c?.reason==="unfilled"&&a.keepWait(this.#input.queue,this.#resume)},
 o=Room.enter(this.#config,{name:"JoinRoom",input:$,isRepeated:!0},{onEnd:n}).then(v=>(this.#isEnded||this.#replaceOthers(),v)),h=setTimeout(()=>this.#link?.close(),LINGER_MS);
 this.#joining=o.catch(()=>{}).then(()=>{clearTimeout(h),this.#link?.close(),this.#joining=void 0});let p=await o.catch(v=>{if(v.code==="NOT_FOUND"&&(this.#returns=!1),!(v.
 code==="NOT_FOUND"||isTemporary(v)))throw a.add(e),v});if(p){if(s&&a.add(e),!this.#isEnded)return Object.assign(p,{team:i});await p[GIVE_UP]()}}};function replaced(){return new RoomraftError("\
@@ -309,9 +312,9 @@ floor(Math.random()*2**32);#attempts=0;constructor(e,t={}){let{WebSocket:i=globa
 "a Client needs the address of a server, such as wss://play.example.com");if(!i)throw new TypeError("there is no WebSocket here: pass a class, as in new Client(address, { WebSocket })");if(!(a>0))throw new TypeError(
 "timeoutMs must be a positive number");let $=Math.max(a,DEFAULT_TIMEOUT_MS),n=i===globalThis.WebSocket&&/Firefox\//.test(globalThis.navigator?.userAgent),o=n?new Probe:void 0;(t.keepSeat??isPage())&&(this.
 #keptSeats=keptSeats(t.keepSeat)),this.#login=new Login(r,s),this.#ignoresUser=t.keepSeat,this.#urls=s.map(withoutQuery);let h=new AddressBook(s),{immutableState:p=!0,freezeState:v=p,
-listShifts:l=!0,keepMessages:d=!0,singleSearch:u=!0}=t,f={pastMatches:new PastMatches,singleSearches:u?new Set:void 0},m={...CAPABILITIES,...l&&{listShifts:!0},...l&&v&&{motion:!0}},k={immutableState:p||
-v,freezeState:v,keepMessages:d,capabilities:m},w={Socket:i,token:this.#login.token,addresses:h,timeoutMs:a,attemptMs:$,handshakeMs:0,isFirefox:n,probe:o},y=()=>({attempt:[this.#id,++this.
-#attempts],left:this.#leaves.size?Array.from(this.#leaves.keys()):void 0});this.#config={...w,...k,...f,describeAttempt:y,leaveLater:b=>this.#leaveLater(b)}}get[Symbol.
+listShifts:c=!0,keepMessages:d=!0,singleSearch:u=!0}=t,f={pastMatches:new PastMatches,singleSearches:u?new Set:void 0},w={...CAPABILITIES,...c&&{listShifts:!0},...c&&v&&{motion:!0}},m={immutableState:p||
+v,freezeState:v,keepMessages:d,capabilities:w},b={Socket:i,token:this.#login.token,addresses:h,timeoutMs:a,attemptMs:$,handshakeMs:0,isFirefox:n,probe:o},y=()=>({attempt:[this.#id,++this.
+#attempts],left:this.#leaves.size?Array.from(this.#leaves.keys()):void 0});this.#config={...b,...m,...f,describeAttempt:y,leaveLater:k=>this.#leaveLater(k)}}get[Symbol.
 toStringTag](){return"Client"}joinOrCreate(e,t={}){return this.#joinByType({roomType:e},t)}create(e,t={}){return this.#joinByType({create:e},{...t,newSeat:t.newSeat??!0})}async join(e,t={}){
 return checkOptions(t,JOIN_OPTIONS),this.#join({roomId:roomIn(e),playerData:t.playerData},t)}async joinNamed(e,t,i={}){return checkOptions(i,JOIN_OPTIONS),this.#join({roomType:e,roomKey:t??
 "",playerData:i.playerData},i)}async watch(e,t={}){return checkOptions(t,WATCH_OPTIONS),this.#join({roomId:roomIn(e),watch:!0,playerData:t.playerData})}async findMatch(e,t={}){checkOptions(t,MATCH_OPTIONS);
@@ -322,9 +325,9 @@ playerData:n.playerData})}reconnect(e){return this.#reconnect(e)}async list(e={}
 #request("GetRoomInfo",{roomId:roomIn(e)})}#reconnect(e,t){let{addresses:i,capabilities:r,pastMatches:a}=this.#config,s=t?.memory,$={name:"ReconnectRoom",input:{sessionToken:e,
 ...r,...s&&{remembers:!0,playerData:s.playerData}}},n=t&&i.recall(t.addresses??[]);return Room.enter(this.#config,$,{onEnd:o=>a.add(o),urls:n,kept:t})}async #joinByType(e,t){checkOptions(
 t,CREATE_OPTIONS);let{metadata:i,signal:r,newSeat:a,seatName:s,...$}=t;return this.#checkFilter(i),this.#join({...e,...$,query:i&&{metadata:i}},{signal:r,newSeat:a,seatName:s})}#join(e,{
-signal:t,newSeat:i,seatName:r}={}){let a=copyOf(e),{roomType:s,create:$,roomId:n,roomKey:o,query:h,playerData:p}=a,{capabilities:v}=this.#config,l=f=>Room.enter(this.#config,{name:"Joi\
-nRoom",input:{...a,returns:f,...v}},{signal:t});if(a.watch)return l(void 0);let d=s!==void 0&&o===void 0,u={roomType:s,create:$,roomId:n,roomKey:o,query:h,private:a.private||void 0};return this.#take(
-u,f=>l(d?f:void 0),{signal:t,newSeat:i,seatName:r,playerData:p})}async #take(e,t,i){let{addresses:r,timeoutMs:a}=this.#config;this.#leaves.size&&await within(LEAVES_WAIT_MS,Promise.
+signal:t,newSeat:i,seatName:r}={}){let a=copyOf(e),{roomType:s,create:$,roomId:n,roomKey:o,query:h,playerData:p}=a,{capabilities:v}=this.#config,c=f=>Room.enter(this.#config,{name:"Joi\
+nRoom",input:{...a,returns:f,...v}},{signal:t});if(a.watch)return c(void 0);let d=s!==void 0&&o===void 0,u={roomType:s,create:$,roomId:n,roomKey:o,query:h,private:a.private||void 0};return this.#take(
+u,f=>c(d?f:void 0),{signal:t,newSeat:i,seatName:r,playerData:p})}async #take(e,t,i){let{addresses:r,timeoutMs:a}=this.#config;this.#leaves.size&&await within(LEAVES_WAIT_MS,Promise.
 all(Array.from(this.#leaves.values(),({search:p,over:v})=>(p.wake(),v))));let s=JSON.stringify(e),$=()=>t(!i.newSeat&&!this.#leaves.size&&!Array.from(this.#calls.values()).includes(
 s)),n=async p=>{let v=await this.#reconnect(p.token,p);return i.signal?.aborted&&await v[GIVE_UP](),throwIfAborted(i.signal),v},o={urls:this.#urls,book:r,login:this.#login,ignoresUser:this.
 #ignoresUser,timeoutMs:a,call:e,options:i,resume:n,enter:$},h=await(this.#keptSeats?.take(o)??$());return this.#calls.set(h,s),h.onStatus(p=>p==="left"&&this.#calls.delete(

@@ -1,11 +1,19 @@
 // Applies the server's state messages: the compact binary form, and JSON patches.
 import { own } from "./json.js"
-import { changeOf, Codes } from "./motion.js"
+import { Codes, Moving } from "./motion.js"
 import { decodeUtf8 } from "./utf8.js"
 
 /** @typedef {Pick<import("roomraft").ClientOptions, "immutableState" | "freezeState">} StateOptions */
-/** @typedef {import("./motion.js").Motion} Motion */
-/** @typedef {{ target: any, isList: boolean, keys?: string[], changes: any, motion: any[], at: number }} Level A list or object that changes. */
+/**
+ * @typedef {object} Level A list or object that changes.
+ * @property {any} old
+ * @property {any} target Its copy or the list of its values, from the first change on.
+ * @property {boolean} isList Of the target.
+ * @property {Keys | undefined} noted
+ * @property {any} changes
+ * @property {Moving} last The child that was handled last. Its `next` has not been.
+ * @property {number} shift How far the later children have shifted.
+ */
 /**
  * @typedef {string[] & { list?: unknown[] }} Keys All versions of an object share them. If it is frozen, a patch changes the `list`
  * of its values, and builds the next version from that. To change a copy would look up each key three more times.
@@ -19,7 +27,7 @@ const STEP = { descend: 2, numbers: 3, remove: 4, insert: 5, repeat: 6 }
  * @type {WeakMap<object, Keys>}
  */
 const KEYS = new WeakMap()
-/** @type {WeakMap<object, Motion>} What the patch that has led to a state has changed. */
+/** @type {WeakMap<object, Moving>} What the patch that has led to a state has changed. */
 const MOTIONS = new WeakMap()
 /** V8 keeps a larger object as a hash table. It is slow to spread, and faster to fill before it has a prototype. */
 const SMALL_KEYS_MAX = 128
@@ -78,11 +86,10 @@ export class Reader {
       steps = new /** @type {typeof Reader} */ (this.constructor)(this.#view.buffer)
       steps.#at = this.#skip()
     }
-    const motion = (this.#codes && MOTIONS.get(value)) || []
-    const next = { value, changes: value }
-    next.changes = this.#change(next, "value", motion, steps)
-    MOTIONS.set(next.value, motion)
-    return next
+    const root = (this.#codes && MOTIONS.get(value)) || new Moving(0)
+    const { target = value, changes } = this.#change(value, root, steps)
+    MOTIONS.set(target, root)
+    return { value: target, changes }
   }
 
   /** Skips bytes that follow their length, and returns where they begin. */
@@ -92,111 +99,120 @@ export class Reader {
   }
 
   /**
-   * Changes or replaces the list or object `parent[name]`, updates its motion, and returns the changes.
-   * @param {any} parent
-   * @param {string | number} name
-   * @param {any[]} motion
+   * Changes or replaces a list or object, and updates its motion. The result has no `target` if nothing has changed.
+   * @param {any} old @param {Moving} moving
    * @param {Reader} [steps] Without them, only codes apply.
-   * @returns {any}
    */
-  #change(parent, name, motion, steps) {
-    const old = parent[name]
-    const noted = KEYS.get(old)
-    const keys = Array.isArray(old) ? undefined : (noted ?? Object.keys(old))
-    const isLarge = keys && keys.length > SMALL_KEYS_MAX
-    const changes = isLarge ? Object.create(null) : {}
-    let target = noted && this.#options.freezeState ? (noted.list ??= valuesOf(old, noted)) : this.#writable(old, isLarge)
-    const isList = Array.isArray(target)
-    const level = { target, isList, keys, changes, motion, at: 0 }
-    const hasShifted = steps && this.#follow(level, steps)
-    this.#advance(level, motion.length)
-    while (motion.length && !motion[motion.length - 1]) motion.pop()
-    // All has stopped, so it stays the same object.
-    if (!steps && !motion.length) return
-    if (keys && isList) target = objectOf(keys, target)
+  #change(old, moving, steps) {
+    // The list of its children begins with itself for now.
+    const { next } = moving
+    moving.next = moving.first
+    /** @type {Level} */
+    const level = { old, target: undefined, isList: false, noted: undefined, changes: undefined, last: moving, shift: 0 }
+    const keys = steps && this.#open(level) && !Array.isArray(old) ? (level.noted ?? Object.keys(old)) : level.noted
+    const hasShifted = steps && this.#follow(level, steps, keys)
+    this.#advance(level, Infinity)
+    moving.first = moving.next
+    moving.next = next
+    const { noted } = level
+    let { target } = level
+    if (!target) return level
+    if (noted && level.isList) target = objectOf(noted, target)
     // Otherwise a new key would be the last, and not where the other clients have it.
     else if (keys && hasShifted && this.#options.freezeState) target = objectOf(keys, valuesOf(target, keys))
     if (keys && hasShifted) this.#noteOrder(target, keys)
     else if (noted && target !== old) KEYS.set(target, noted)
-    parent[name] = this.#seal(target)
-    if (isLarge) Object.setPrototypeOf(changes, Object.prototype)
+    level.target = this.#seal(target)
+    if (noted) Object.setPrototypeOf(level.changes, Object.prototype)
     // Indexes mean nothing once the items of an array have moved.
-    return hasShifted && !keys ? Array.from(target) : changes
+    if (hasShifted && !keys) level.changes = Array.from(target)
+    return level
+  }
+
+  /** Returns what takes the changes of a level. @param {Level} level */
+  #open(level) {
+    const noted = (level.noted = KEYS.get(level.old))
+    const isLarge = noted && noted.length > SMALL_KEYS_MAX
+    level.changes = isLarge ? Object.create(null) : {}
+    level.target = noted && this.#options.freezeState ? (noted.list ??= valuesOf(level.old, noted)) : this.#writable(level.old, isLarge)
+    level.isList = Array.isArray(level.target)
+    return level.target
   }
 
   /**
    * Applies the steps of one list or object, and returns whether children have come or gone.
-   * @param {Level} level @param {Reader} steps
+   * @param {Level} level @param {Reader} steps @param {string[]} [keys]
    */
-  #follow(level, steps) {
-    const { target, isList, keys, changes, motion } = level
+  #follow(level, steps, keys) {
+    const { target, isList, changes } = level
     let hasShifted = false
-    for (let last = 0; ; ) {
+    for (let at = 0, last = 0; ; ) {
       const step = steps.#number(0, false)
       const action = step & 7
       if (!action) return hasShifted
-      this.#advance(level, level.at + (step >> 3))
-      let { at } = level
-      // A wide gap would turn the array into a hash table.
-      if (motion.length < at) motion.length = at
+      this.#advance(level, (at += step >> 3))
       if (action === STEP.insert || action === STEP.remove) hasShifted = true
       const packed = action === STEP.numbers || action === STEP.remove || action === STEP.repeat ? steps.#bytes[steps.#at++] : 8
+      const end = at + (packed >> 3)
       if (action === STEP.remove) {
-        motion.splice(at, packed >> 3)
-        if (isList) target.splice(at, packed >> 3)
-        for (const key of keys?.splice(at, packed >> 3) ?? []) {
+        while (taken(level, end));
+        level.shift -= end - at
+        if (isList) target.splice(at, end - at)
+        for (const key of keys?.splice(at, end - at) ?? []) {
           if (!isList) delete target[key]
           changes[own(changes, key)] = null
         }
         continue
       }
       if (action === STEP.insert) {
-        motion.splice(at, 0, undefined)
+        level.shift++
         keys?.splice(at, 0, this.#key())
         if (isList) target.splice(at, 0, null)
       }
-      for (level.at += packed >> 3; at < level.at; at++) {
+      for (; at < end; at++) {
         const key = keys ? own(changes, keys[at]) : at
         const place = isList ? at : own(target, key)
         const after = steps.#at
+        const before = taken(level, at + 1)
+        const moving = new Moving(at, keys?.[at])
         if (action === STEP.descend) last = after
         if (action === STEP.repeat) steps.#at = last
         if (action === STEP.descend || action === STEP.repeat) {
-          changes[key] = this.#change(target, place, (motion[at] ??= []), steps)
-          if (!motion[at].length) motion[at] = undefined
+          moving.first = before?.first
+          ;({ target: target[place], changes: changes[key] } = this.#change(target[place], moving, steps))
+        } else if (action === STEP.numbers) {
+          moving.kind = packed & 7
+          changes[key] = target[place] = moving.move(target[place], this.#number(packed & 7))
         } else {
-          const value = action === STEP.numbers ? this.#number(packed & 7) : this.#value()
-          motion[at] = action === STEP.numbers ? { kind: packed & 7, change: changeOf(target[place], value) } : undefined
-          changes[key] = target[place] = value
+          changes[key] = target[place] = this.#value()
         }
         if (action === STEP.repeat) steps.#at = after
+        if (action !== STEP.numbers && !moving.first) continue
+        moving.next = level.last.next
+        level.last = level.last.next = moving
       }
     }
   }
 
   /**
-   * Skips children, and applies their codes.
+   * Applies the codes of the children before `end`.
    * @param {Level} level @param {number} end
    */
   #advance(level, end) {
-    const { target, isList, keys, changes, motion } = level
-    for (let at = level.at; at < end && at < motion.length; at++) {
-      const moving = motion[at]
-      if (!moving) continue
-      const key = keys ? keys[at] : at
-      const place = isList ? at : key
-      const isNested = Array.isArray(moving)
-      const change = isNested ? this.#change(target, place, moving) : this.#codes?.next(target[place], moving)
-      if (change === undefined) {
-        motion[at] = undefined
+    for (let moving; (moving = level.last.next) && moving.at + level.shift < end; ) {
+      const at = (moving.at += level.shift)
+      const key = moving.key ?? at
+      const inner = moving.first && this.#change((level.target ?? level.old)[level.isList ? at : key], moving)
+      const value = inner ? inner.target : this.#codes?.next(moving) ? moving.value : undefined
+      if (value === undefined) {
+        level.last.next = moving.next
         continue
       }
-      changes[own(changes, key)] = change
-      if (isNested) continue
-      moving.change = changeOf(target[place], change)
-      target[place] = change
+      const target = level.target ?? this.#open(level)
+      target[level.isList ? at : key] = value
+      level.changes[own(level.changes, key)] = inner ? inner.changes : value
+      level.last = moving
     }
-    level.at = end
   }
 
   /** @param {any} value An array or object that is about to change. @param {boolean} [isLarge] */
@@ -256,6 +272,14 @@ export class Reader {
     if (signed) number = number % 2 ? -(number + 1) / 2 : number / 2
     return kind ? number / (kind === 3 ? 10 : 100) : number
   }
+}
+
+/** Removes the next child that moves from its list, if it is before `end`. @param {Level} level @param {number} end */
+function taken({ last, shift }, end) {
+  const { next } = last
+  if (!next || next.at + shift >= end) return
+  last.next = next.next
+  return next
 }
 
 /** @param {any} object @param {string[]} keys */

@@ -53,9 +53,9 @@ namespace Roomraft.Internal
                     var pace = reader.Signed();
                     reader._codes = new MotionCodes(bytes, reader.Skip(), pace);
                 }
-                var hasSteps = !hasCodes || reader._at < bytes.Length;
-                if (hasSteps) reader._step = reader.Skip();
-                return reader.Changed(previous, motion, hasSteps);
+                if (hasCodes && reader._at == bytes.Length) return reader.Moved(previous, motion);
+                reader._step = reader.Skip();
+                return reader.Changed(previous, motion);
             }
             catch (Exception error) when (error is IndexOutOfRangeException || error is ArgumentException)
             {
@@ -71,14 +71,14 @@ namespace Roomraft.Internal
         }
 
         /// <summary>Builds the result from front to back, so that an insertion or a removal moves no other child.</summary>
-        JsonValue Changed(JsonValue old, List<Motion> motion, bool hasSteps)
+        JsonValue Changed(JsonValue old, List<Motion> motion)
         {
             var isObject = old.Kind == JsonKind.Object;
             var values = new List<JsonValue>(old.Count);
             // Copied only if fields come or go.
             List<string> keys = null;
             int at = 0, keysAt = 0, lastDescent = 0;
-            for (var step = hasSteps ? Varint(ref _step) : End; (step & 7) != End; step = Varint(ref _step))
+            for (var step = Varint(ref _step); (step & 7) != End; step = Varint(ref _step))
             {
                 var action = (int)(step & 7);
                 Advance(old, ref at, at + (int)(step >> 3), values, motion);
@@ -94,9 +94,13 @@ namespace Roomraft.Internal
                 var packed = action == Numbers || action == Remove || action == Repeat ? _bytes[_step++] : 8;
                 var end = at + (packed >> 3);
                 if (end > old.Count) throw new IndexOutOfRangeException();
+                if (action == Remove)
+                {
+                    if (values.Count < motion.Count) motion.RemoveRange(values.Count, Math.Min(end - at, motion.Count - values.Count));
+                    at = keysAt = end;
+                    continue;
+                }
                 while (motion.Count < values.Count + end - at) motion.Add(null);
-                if (action == Remove) motion.RemoveRange(values.Count, end - at);
-                if (action == Remove) at = keysAt = end;
                 if (action == Descend) lastDescent = _step;
                 for (; at < end; at++)
                 {
@@ -105,7 +109,7 @@ namespace Roomraft.Internal
                     {
                         var after = _step;
                         _step = lastDescent;
-                        values.Add(ChangedChild(old[at], motion, place, true));
+                        values.Add(ChangedChild(old[at], motion, place));
                         if (action == Repeat) _step = after;
                         continue;
                     }
@@ -115,17 +119,16 @@ namespace Roomraft.Internal
                 }
             }
             Advance(old, ref at, old.Count, values, motion);
-            while (motion.Count > 0 && motion[motion.Count - 1] == null) motion.RemoveAt(motion.Count - 1);
-            if (!hasSteps && motion.Count == 0) return old;
+            Trim(motion);
             if (!isObject) return JsonValue.Array(values.ToArray());
             if (keys != null) Keep(old.KeyArray, ref keysAt, old.Count, keys);
             return JsonValue.Object(keys?.ToArray() ?? old.KeyArray, values.ToArray());
         }
 
-        JsonValue ChangedChild(JsonValue old, List<Motion> motion, int place, bool hasSteps)
+        JsonValue ChangedChild(JsonValue old, List<Motion> motion, int place)
         {
             var children = motion[place]?.Children ?? new List<Motion>();
-            var changed = Changed(old, children, hasSteps);
+            var changed = Changed(old, children);
             motion[place] = children.Count == 0 ? null : motion[place] ?? new Motion { Children = children };
             return changed;
         }
@@ -133,20 +136,43 @@ namespace Roomraft.Internal
         /// <summary>Passes on the children that the steps skip, after their codes.</summary>
         void Advance(JsonValue old, ref int at, int end, List<JsonValue> values, List<Motion> motion)
         {
-            while (at < end)
+            var children = old.ValueArray;
+            for (var place = values.Count; at < end && place < motion.Count; at++, place++)
+                values.Add(motion[place] == null ? children[at] : MovedChild(children[at], motion, place));
+            while (at < end) values.Add(children[at++]);
+        }
+
+        /// <summary>Applies the codes of a list or object without steps. It stays the same if all has stopped.</summary>
+        JsonValue Moved(JsonValue old, List<Motion> motion)
+        {
+            JsonValue[] values = null;
+            for (int place = 0, end = Math.Min(motion.Count, old.Count); place < end; place++)
             {
-                var child = old.ValueArray[at++];
-                var moving = values.Count < motion.Count ? motion[values.Count] : null;
-                if (moving?.Children != null) child = ChangedChild(child, motion, values.Count, false);
-                else if (moving != null)
-                {
-                    var next = _codes?.Next(child.Number, moving);
-                    if (next == null) motion[values.Count] = null;
-                    else moving.Change = Motion.ChangeOf(child, next);
-                    child = next ?? child;
-                }
-                values.Add(child);
+                if (motion[place] == null) continue;
+                var child = MovedChild(old.ValueArray[place], motion, place);
+                if (motion[place] == null) continue;
+                if (values == null) Array.Copy(old.ValueArray, values = new JsonValue[old.Count], old.Count);
+                values[place] = child;
             }
+            Trim(motion);
+            if (values == null) return old;
+            return old.Kind == JsonKind.Object ? JsonValue.Object(old.KeyArray, values) : JsonValue.Array(values);
+        }
+
+        JsonValue MovedChild(JsonValue old, List<Motion> motion, int place)
+        {
+            var moving = motion[place];
+            var next = moving.Children == null ? _codes?.Next(old.Number, moving) : Moved(old, moving.Children);
+            if (next == null || moving.Children?.Count == 0) motion[place] = null;
+            else if (moving.Children == null) moving.Change = Motion.ChangeOf(old, next);
+            return next ?? old;
+        }
+
+        static void Trim(List<Motion> motion)
+        {
+            var count = motion.Count;
+            while (count > 0 && motion[count - 1] == null) count--;
+            motion.RemoveRange(count, motion.Count - count);
         }
 
         static void Keep(string[] old, ref int at, int end, List<string> kept)

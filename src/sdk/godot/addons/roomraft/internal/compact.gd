@@ -72,7 +72,7 @@ func read(old: Variant, motion := []) -> Variant:
 	var has_steps := not has_codes or _at < _size
 	if has_steps:
 		_step_at = _skip()
-	var value: Variant = _patched(old, motion, has_steps)
+	var value: Variant = _patched(old, motion) if has_steps else _moved(old, motion)
 	is_broken = is_broken or (has_codes and _codes.is_broken)
 	return value
 
@@ -84,24 +84,45 @@ func _skip() -> int:
 	return _at - length
 
 
-func _patched(old: Variant, motion: Array, has_steps: bool) -> Variant:
+func _patched(old: Variant, motion: Array) -> Variant:
 	var has_keys := old is Dictionary
 	if not (has_keys or old is Array):
 		is_broken = true
 		return null
 	var keys: Array = (old as Dictionary).keys() if has_keys else []
 	var values: Array = (old as Dictionary).values() if has_keys else (old as Array).duplicate()
-	var place := _change(values, keys, has_keys, motion) if has_steps else 0
+	var place := _change(values, keys, has_keys, motion)
 	if place < motion.size():
 		_advance(values, motion, place, motion.size())
 	while not motion.is_empty() and motion[-1] == null:
 		motion.pop_back()
-	if not has_steps and motion.is_empty():
-		return old
 	if has_keys:
 		return _object(keys, values)
 	values.make_read_only()
 	return values
+
+
+# Applies the codes of a list or object without steps. It stays the same if all has stopped.
+func _moved(old: Variant, motion: Array) -> Variant:
+	var has_keys := old is Dictionary
+	if not (has_keys or old is Array):
+		is_broken = true
+		return null
+	var values: Array = (old as Dictionary).values() if has_keys else (old as Array).duplicate()
+	_advance(values, motion, 0, motion.size())
+	if motion.count(null) == motion.size():
+		motion.clear()
+		return old
+	if not has_keys:
+		values.make_read_only()
+		return values
+	var object := (old as Dictionary).duplicate()
+	var keys := object.keys()
+	for place: int in mini(motion.size(), keys.size()):
+		if motion[place] != null:
+			object[keys[place]] = values[place]
+	object.make_read_only()
+	return object
 
 
 # Returns the place after the last step.
@@ -138,7 +159,7 @@ func _change(values: Array, keys: Array, has_keys: bool, motion: Array) -> int:
 					last_into = after if operation == INTO else last_into
 					_step_at = last_into
 					var inner: Array = motion[place] if motion[place] else []
-					values[place] = _patched(values[place], inner, true)
+					values[place] = _patched(values[place], inner)
 					motion[place] = _unless_empty(inner)
 					_step_at = after if operation == AGAIN else _step_at
 				ADD:
@@ -165,7 +186,7 @@ func _advance(values: Array, motion: Array, start: int, end: int) -> void:
 		var moving: Array = motion[place]
 		var old: Variant = values[place]
 		if not (old is float or old is int):
-			values[place] = _patched(old, moving, false)
+			values[place] = _moved(old, moving)
 			motion[place] = _unless_empty(moving)
 			continue
 		var number: Variant = _codes.next(old, moving[0], moving[1])

@@ -77,7 +77,9 @@ func _init(context: _Context, call_name := "", input := {}) -> void:
 	_requests = _Requests.new(context)
 	if input.get("playerData") != null:
 		_remembered.playerData = input.playerData
-	_search = _Search.new(context, call_name, input.merged(_Search.CAPABILITIES), context.timeout_ms)
+	_search = _Search.new(
+		context, call_name, input.merged(_Search.CAPABILITIES), context.timeout_ms
+	)
 	if "roomType" in input and "roomKey" not in input:
 		call_key = str([input.roomType, input.get("private", false), input.get("metadata")])
 		_search.call_key = call_key
@@ -304,7 +306,9 @@ func _reconnect(cause: RoomraftError, target := "") -> void:
 	var input := resuming if token else {"roomId": room_id, "watch": true}
 	if "playerData" in _remembered:
 		input["playerData"] = _remembered.playerData
-	_search = _Search.new(_context, call_name, input.merged(_Search.CAPABILITIES), RECONNECT_TIMEOUT_MS)
+	_search = _Search.new(
+		_context, call_name, input.merged(_Search.CAPABILITIES), RECONNECT_TIMEOUT_MS
+	)
 	_search.failed_before = _relayed_past
 	_search.urls = _urls_after_loss(target)
 	if link.heartbeat.is_silent:
