@@ -72,8 +72,9 @@ impl Copying {
 
     /// Writes a copy. Returns `None` if the state cannot be copied.
     fn write(&mut self, room: &dyn HostedRoom, context: &RoomContext, may_use_words: bool) -> Option<Bytes> {
-        let began = thread_cpu_time();
+        let (began, listing_since) = (thread_cpu_time(), Instant::now());
         let players = CopiedPlayer::all(&self.core.players());
+        let listing = listing_since.elapsed();
         let was_joined = self.core.was_joined();
         let json = |bytes: &mut Vec<u8>| {
             bytes.push(b'[');
@@ -90,7 +91,7 @@ impl Copying {
         };
         let written = if may_use_words { self.writer.cheaper_form(json, words) } else { self.writer.json(json) };
         // On a busy machine, the elapsed time alone would make a small state look costly.
-        let cost = self.writer.cost().min(thread_cpu_time().saturating_sub(began));
+        let cost = (listing + self.writer.cost()).min(thread_cpu_time().saturating_sub(began));
         self.pace.copied(Instant::now(), context.hooks_begun, cost, self.writer.json_bytes());
         let copy = written.ok()?;
         self.core.stats.lock().state_bytes = Some(self.writer.json_bytes());
