@@ -43,6 +43,6 @@ fn cost(kind: &str, tick_rate: u32, players: usize, time: Duration) -> Turn {
     node.start();
     bench_support::runtime().block_on(node.ready());
     let id = node.process().expect("a process").to_string();
-    let script = script::start("players.mjs", &[kind, &node.gateway, &players.to_string(), FOLDER]);
+    let script = || script::start("players.mjs", &[kind, &node.gateway, &players.to_string(), FOLDER]);
     Turn::watch(&[id], script, players, time)
 }

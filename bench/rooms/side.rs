@@ -120,7 +120,7 @@ impl Players {
         self.plan["servers"] = servers.into();
         self.plan["rooms"] = self.rooms.into();
         self.plan["seats"] = self.seats.into();
-        let script = script::start(self.script, &[side, &self.plan.to_string(), FOLDER]);
+        let script = || script::start(self.script, &[side, &self.plan.to_string(), FOLDER]);
         Turn::watch(process_ids, script, self.rooms * self.seats, time)
     }
 }

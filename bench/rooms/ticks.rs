@@ -89,12 +89,15 @@ impl Row {
 
     fn figures(&self, ours: &[Turn], theirs: &[Turn]) -> Vec<Figure> {
         let both = Comparison { name: &format!("{}, {} rooms", self.name, self.rooms), ours, theirs };
-        let micros_at = |rate: f64| move |turn: &Turn| turn.cores * 1e6 / (rate * count(self.rooms));
+        let micros_at =
+            |rate: f64| move |turn: &Turn| (turn.cores - turn.cores_at_rest) * 1e6 / (rate * count(self.rooms));
+        let at_rest = both.figure("CPU at rest", "ms a second", |turn| turn.cores_at_rest * 1e3);
         match self.rules {
             Rules::Rust | Rules::Floor | Rules::Script => self.figures_of_patches(&both).into(),
-            Rules::Still => vec![both.figure("CPU for a room's tick", "µs", micros_at(TICK_RATE))],
+            Rules::Still => vec![at_rest, both.figure("further CPU for a room's tick", "µs", micros_at(TICK_RATE))],
             Rules::Board => vec![
-                both.figure("CPU for an input", "µs", micros_at(INPUT_RATE * count(SEATS))),
+                at_rest,
+                both.figure("further CPU for an input", "µs", micros_at(INPUT_RATE * count(SEATS))),
                 both.figure("states that a player gets", "a second", |turn| turn.states_per_second),
             ],
         }

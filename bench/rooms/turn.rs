@@ -10,10 +10,15 @@ use bench_support::{
     figures::{Figure, count, median},
 };
 
+const SETTLING: Duration = Duration::from_secs(1);
+const REST: Duration = Duration::from_secs(2);
+
 /// What the servers used and the players received.
 pub struct Turn {
     /// CPU use of all servers.
     pub cores: f64,
+    /// The same, before they had rooms.
+    pub cores_at_rest: f64,
     /// For one player.
     pub states_per_second: f64,
     /// For one player.
@@ -21,9 +26,14 @@ pub struct Turn {
 }
 
 impl Turn {
-    /// Watches the servers with these process ids, and a script that runs this many players.
-    pub fn watch(servers: &[String], mut script: Child, players: usize, time: Duration) -> Self {
+    /// Watches the servers with these process ids, and the script that `start` runs for this many players.
+    pub fn watch(servers: &[String], start: impl FnOnce() -> Child, players: usize, time: Duration) -> Self {
         let used = || servers.iter().map(|id| processor_time(id)).sum::<f64>();
+        sleep(SETTLING);
+        let before = used();
+        sleep(REST);
+        let cores_at_rest = (used() - before) / REST.as_secs_f64();
+        let mut script = start();
         // Let Node's JIT warm up.
         sleep(Duration::from_secs(3));
         script.ask("count");
@@ -33,6 +43,7 @@ impl Turn {
         let seconds = began.elapsed().as_secs_f64();
         Self {
             cores: (used() - before) / seconds,
+            cores_at_rest,
             states_per_second: states / seconds / count(players),
             bytes_per_second: bytes / seconds / count(players),
         }
