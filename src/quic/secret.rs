@@ -190,6 +190,24 @@ fn stretch(secret: &str) -> Result<[u8; 32], SecretError> {
     if secret.len() < SECRET_BYTES_MIN {
         return Err(SecretError::TooShort { bytes: secret.len() });
     }
+    #[cfg(feature = "internals")]
+    if secret == TESTS_SECRET.0 {
+        return Ok(*TESTS_SECRET.1);
+    }
+    hash(secret)
+}
+
+/// The secret of the tests' nodes, and its hash, which would take a quarter of the CPU time of their suites.
+#[cfg(feature = "internals")]
+const TESTS_SECRET: (&str, &[u8; 32]) = (
+    "a secret of these tests alone",
+    &[
+        0x84, 0x55, 0x9b, 0x9e, 0xe6, 0xbf, 0xc1, 0xc6, 0xb9, 0x72, 0x75, 0x68, 0xc0, 0x96, 0x6c, 0x56, 0x07, 0xbb,
+        0x98, 0x8c, 0xf3, 0xc6, 0xcb, 0x7a, 0x41, 0x14, 0x20, 0xa1, 0xd6, 0x4c, 0xca, 0xd5,
+    ],
+);
+
+fn hash(secret: &str) -> Result<[u8; 32], SecretError> {
     let failed = |error: argon2::Error| SecretError::Derivation(error.to_string());
     let params = Params::new(64 * 1024, 3, 1, Some(32)).map_err(failed)?;
     let mut key = [0; 32];
@@ -214,6 +232,12 @@ fn derive(key: &[u8; 32], purpose: &[u8]) -> [u8; 32] {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    #[cfg(feature = "internals")]
+    fn secret_of_the_tests_has_its_real_hash() {
+        assert_eq!(&hash(TESTS_SECRET.0).expect("a secret"), TESTS_SECRET.1);
+    }
 
     #[test]
     fn derived_keys_depend_on_secret_and_purpose() {

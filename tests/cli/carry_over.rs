@@ -140,7 +140,7 @@ async fn refuses_while_a_room_has_an_owner_and_then_copies_it(old: impl Distribu
 #[tokio::test]
 async fn refuses_while_a_room_has_an_owner_and_then_copies_it_from_raft() {
     let folder = tempfile::tempdir().expect("a folder");
-    let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of this test alone").expect("a secret"));
+    let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests alone").expect("a secret"));
     let mut config = RaftConfig::new("s1".parse().expect("an id"), folder.path().into(), security);
     config.listen = free_address();
     refuses_while_a_room_has_an_owner_and_then_copies_it(RaftAdapter::new(RaftOptions::new(config))).await;

@@ -39,7 +39,7 @@ async fn server(adapter: impl DistributedAdapter) -> Server {
 }
 
 fn raft(folder: &Path, listen: std::net::SocketAddr, clock: Clock) -> RaftAdapter {
-    let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of this test alone").expect("a secret"));
+    let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests alone").expect("a secret"));
     let mut options = RaftOptions::new(RaftConfig::new("s1".parse().expect("an id"), folder.into(), security));
     (options.node.listen, options.clock) = (listen, clock);
     RaftAdapter::new(options)

@@ -90,7 +90,7 @@ fn burst(round: usize, writer: usize) -> Vec<String> {
 /// Ends each server in turn, so that each signal meets the pad's server at least once.
 async fn play(redis: Option<&RedisServer>) {
     let folder = tempfile::tempdir().expect("a folder");
-    std::fs::write(folder.path().join("secret"), "a secret of this test alone").expect("a file");
+    std::fs::write(folder.path().join("secret"), "a secret of these tests alone").expect("a file");
     let addresses = [(); 3].map(|()| free_address());
     let peers = addresses.map(|address| address.to_string()).join(",");
     let backend = redis.map_or(format!("raft {peers}"), |redis| format!("redis {}", redis.url()));

@@ -45,7 +45,7 @@ async fn common_server([ada, bob]: &mut [Program; 2]) -> String {
 
 async fn play(redis: Option<&RedisServer>) {
     let folder = tempfile::tempdir().expect("a folder");
-    std::fs::write(folder.path().join("secret"), "a secret of this test alone").expect("a file");
+    std::fs::write(folder.path().join("secret"), "a secret of these tests alone").expect("a file");
     let [first, second, third] = [(); 3].map(|()| free_address().to_string());
     let all = format!("{first},{second},{third}");
     let backend = redis.map_or(format!("raft {all}"), |redis| format!("redis {}", redis.url()));

@@ -23,7 +23,7 @@ fn node(folder: &Path, server_id: &str, secret: &str, arguments: &[&str]) -> Nod
 #[tokio::test]
 async fn single_node_keeps_its_state_after_a_kill() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
-    let mut node = node(folder.path(), "s1", "a secret of this test alone", &[]);
+    let mut node = node(folder.path(), "s1", "a secret of these tests alone", &[]);
     node.start();
     node.ready().await;
     let status = node.status().await.expect("a status");
@@ -43,11 +43,11 @@ async fn single_node_keeps_its_state_after_a_kill() {
 #[tokio::test]
 async fn second_process_cannot_share_a_data_directory() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
-    let mut first = node(folder.path(), "s1", "a secret of this test alone", &[]);
+    let mut first = node(folder.path(), "s1", "a secret of these tests alone", &[]);
     first.start();
     first.ready().await;
     let data = first.data_dir.display().to_string();
-    let mut second = node(folder.path(), "s2", "a secret of this test alone", &[]);
+    let mut second = node(folder.path(), "s2", "a secret of these tests alone", &[]);
     second.data_dir.clone_from(&first.data_dir);
     second.start();
     assert_eq!(second.exit().await.code(), Some(1), "{}", second.log());
@@ -60,7 +60,7 @@ async fn second_process_cannot_share_a_data_directory() {
 async fn peer_port_in_use_exits_with_a_clear_error() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let taken = UdpSocket::bind("127.0.0.1:0").expect("a free port");
-    let mut node = node(folder.path(), "s1", "a secret of this test alone", &[]);
+    let mut node = node(folder.path(), "s1", "a secret of these tests alone", &[]);
     node.listen = taken.local_addr().expect("a bound socket").to_string();
     node.start();
     assert_eq!(node.exit().await.code(), Some(1), "{}", node.log());
@@ -85,7 +85,7 @@ async fn wrong_secret_exits_with_a_clear_error() {
 #[tokio::test]
 async fn peer_port_tolerates_random_bytes() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
-    let mut node = node(folder.path(), "s1", "a secret of this test alone", &[]);
+    let mut node = node(folder.path(), "s1", "a secret of these tests alone", &[]);
     node.start();
     node.ready().await;
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
@@ -101,7 +101,7 @@ async fn peer_port_tolerates_random_bytes() {
 async fn node_awaiting_peers_is_unready_and_stops_cleanly() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let nobody = format!("127.0.0.1:{}", free_port());
-    let mut node = node(folder.path(), "s1", "a secret of this test alone", &["--peers", &nobody]);
+    let mut node = node(folder.path(), "s1", "a secret of these tests alone", &["--peers", &nobody]);
     node.start();
     let status = until("its ops listener", || node.status()).await;
     assert_eq!((&status["cluster_id"], &status["quorum"]), (&json!(null), &json!(false)), "{status}");

@@ -28,7 +28,7 @@ use crate::{
 
 /// The default of `--voters-max`.
 const VOTERS_MAX: usize = 5;
-const SECRET: &str = "a secret of these drills alone";
+const SECRET: &str = "a secret of these tests alone";
 const TOKEN: &str = "a-token-of-these-drills";
 
 pub struct Servers {

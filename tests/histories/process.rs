@@ -132,7 +132,7 @@ fn say(said: &Said) {
 }
 
 fn options(settings: Settings) -> RaftOptions {
-    let secret = ClusterSecret::parse("the secret of the histories' nodes").unwrap();
+    let secret = ClusterSecret::parse("a secret of these tests alone").unwrap();
     let name = ServerId::new(settings.name).unwrap();
     let mut config = RaftConfig::new(name, settings.data_dir, ClusterSecurity::Secret(secret));
     config.listen = settings.listen;

@@ -50,7 +50,7 @@ fn base() -> Setup {
         }));
     });
     raise_open_file_limit();
-    let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of this test alone").expect("a secret"));
+    let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests alone").expect("a secret"));
     Setup {
         manager: ManagerOptions::default(),
         gateway: GatewayConfig::default(),
