@@ -166,8 +166,8 @@ impl Snapshots {
         let Some(file) = self.status().current else { return Ok(StateView::default()) };
         let Some(database) = file.database else { return Loader::load(Arc::clone(&self.packs), &file.path) };
         let loader = Loader::new(Arc::clone(&self.packs), SavedRooms::default());
-        let loaded = loader.load_database(&database, &self.dir, file.meta.into());
-        let (state, copy) = loaded.inspect_err(|_| drop(self.remove_replaced()))?;
+        let outcome = loader.load_database(&database, &self.dir, file.meta.into());
+        let (state, copy) = outcome.inspect_err(|_| drop(self.remove_replaced()))?;
         // On a full disk, the log needs the space first.
         self.kept.lock().spare = self.dir.require_free(RESERVE_BYTES).ok().map(|()| Arc::new(copy));
         self.remove_replaced().map(|()| state)
