@@ -34,7 +34,7 @@ pub enum StorageError {
     /// A file that cannot be rebuilt is damaged.
     #[error(
         "{path} is damaged ({detail}): acknowledged data may be lost, so this node does not start. Restore the data \
-         directory from a copy of its latest state, not an older one; or, if other members of the cluster are up, \
+         directory from a copy of its latest state, not an older one; or, if the other members are a majority, \
          move the data directory away and start again: the node joins as a new one. Without either, give \
          `roomraft restore` a backup"
     )]

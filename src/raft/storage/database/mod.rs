@@ -61,8 +61,8 @@ impl Database {
         take: impl FnOnce(&mut dyn Iterator<Item = io::Result<SnapshotItem>>) -> T,
     ) -> io::Result<(T, Self)> {
         let (sender, batches) = mpsc::channel();
+        let name = self.copy(dir, |from, to| fs::copy(from, to).map(drop))?;
         let scan = move || {
-            let name = self.copy(dir, |from, to| fs::copy(from, to).map(drop))?;
             let contents = open::with_database(&name.folder(dir), |database| open::scan(database, sender))?;
             if contents != self.contents {
                 return Err(damaged("sled does not return the records that it was given"));
