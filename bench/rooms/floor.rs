@@ -22,7 +22,7 @@ use crate::SEATS;
 
 const PATCH_HEADER: &[u8] = b"$rf\x01";
 const MOVE_BYTES: usize = 19;
-const TICK_BYTES: usize = 904;
+const TICK_BYTES: usize = 60;
 const TICK: Duration = Duration::from_millis(50);
 
 type Rooms = Arc<Mutex<Vec<Room>>>;
